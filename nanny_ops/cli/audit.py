@@ -61,7 +61,7 @@ def verify(
     """Verify the hash chain in the local database; name the first altered entry and exit with 1."""
     # Not at the top: a client's machine has no control plane to load.
     from nanny_ops.control.app import open_database
-    from nanny_ops.control.settings import load
+    from nanny_ops.control.settings_loader import load
     from nanny_ops.control.store import audit as store
 
     settings = load(os.environ, {})

@@ -9,7 +9,7 @@ import typer
 from nanny_ops.cli import backup as copies
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.settings import load
+from nanny_ops.control.settings_loader import load
 from nanny_ops.control.store import schema
 from nanny_ops.protocol.clock import now
 

@@ -10,7 +10,7 @@ from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.services import account
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.settings import load
+from nanny_ops.control.settings_loader import load
 from nanny_ops.control.store import user as store
 from nanny_ops.control.store.audit_actor import CALLER, Caller
 from nanny_ops.control.store.database import Tx

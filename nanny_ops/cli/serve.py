@@ -23,7 +23,8 @@ with without("rich", "pygments"):  # structlog would load both to colour traces,
     from fastapi import FastAPI
 
     from nanny_ops.control.app import configure_logging, create_app
-    from nanny_ops.control.settings import Settings, load
+    from nanny_ops.control.settings import Settings
+    from nanny_ops.control.settings_loader import load
 
 app = Noun()
 #: Seconds that running requests get at the end; streams are closed at once and come back elsewhere.

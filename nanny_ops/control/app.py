@@ -13,12 +13,12 @@ from fastapi import FastAPI
 
 from nanny_ops import __version__
 from nanny_ops.control import legacy, scheduler
-from nanny_ops.control.api import DIRECT, ROUTERS, openapi, problem
+from nanny_ops.control.api import ROUTERS, openapi, problem
 from nanny_ops.control.api.middleware import Gate
+from nanny_ops.control.api.router_loader import RouterLoader
 from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import Streams
 from nanny_ops.control.bus import Bus
-from nanny_ops.control.legacy import api as legacy_api
 from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
@@ -40,6 +40,11 @@ from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.protocol.clock import micros, now
 
 log = structlog.get_logger()
+#: Every module with a router, and the sections of the addresses that it serves.
+SECTIONS = {
+    **{f"nanny_ops.control.api.{name}": sections for name, sections in ROUTERS.items()},
+    "nanny_ops.control.legacy.api": ("/api/files", "/api/patches", "/api/reboot", "/api/scripts"),
+}
 
 
 def make_keyring(settings: Settings) -> Keyring:
@@ -127,12 +132,10 @@ def create_app(settings: Settings) -> FastAPI:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.control = state
-    routers = (*ROUTERS, legacy_api.router)
-    for router in routers:
-        app.include_router(router)
-    problem.install(app, routers)
+    app.state.routers = routers = RouterLoader(app, SECTIONS)
+    problem.install(app, ())
     openapi.install(app)
-    app.add_middleware(Gate, state=state, direct=DIRECT)
+    app.add_middleware(Gate, state=state, direct=routers.direct, load=routers.load)
     return app
 
 

@@ -1,30 +1,17 @@
-"""Settings of the control plane, from flags, the environment and a TOML file, in this order of precedence."""
+"""Settings of the control plane."""
 
-import difflib
 import json
 import re
-from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, ValidationError, field_validator
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, field_validator
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol import text_file, toml_file
+from nanny_ops.protocol import text_file
 
 PREFIX = "NANNY_"
-#: Variables with this prefix belong to the agent.
-AGENT_PREFIX = "NANNY_AGENT_"
-#: Variables of the CLI: URL and credentials of the control plane.
-PEOPLE = frozenset({"NANNY_URL", "NANNY_TOKEN", "NANNY_TEAM", "NANNY_CA_FILE"})
-DEFAULT_FILE = Path("/etc/nanny-ops/control.toml")
-#: Credential from systemd (LoadCredential= in the unit) -> its setting.
-CREDENTIALS = {
-    "nanny-ops.database-url": "database_url",
-    "nanny-ops.secret-key": "secret_key",
-    "nanny-ops.llm-api-key": "llm_api_key",
-}
 
 
 def _check_base_url(url: str) -> str:
@@ -52,7 +39,7 @@ class ModelSettings(BaseModel):
         """Return the API key. Raises SettingsError."""
         key = self.api_key.get_secret_value().strip()
         if self.api_key_file:
-            key = _secret_from("api_key_file", self.api_key_file, "api_key")
+            key = read_secret("api_key_file", self.api_key_file, "api_key")
         if not (key.isascii() and key.isprintable()):
             raise SettingsError(f"The API key of the model {self.model} has a special character; copy it again.")
         return key
@@ -293,65 +280,7 @@ def _row(name: str) -> Setting:
 SETTINGS: tuple[Setting, ...] = tuple(_row(name) for name in Settings.model_fields)
 
 
-def load(environ: Mapping[str, str], flags: Mapping[str, Any], file: Path | None = None) -> Settings:
-    """Read and validate all sources. Raises SettingsError, which suggests the nearest valid name."""
-    values = {**_from_systemd(environ), **_from_file(file or _default_file(environ)), **_from_environment(environ)}
-    values.update({key: value for key, value in flags.items() if value is not None})
-    try:
-        settings = Settings.model_validate(values)
-    except ValidationError as error:
-        first = error.errors(include_url=False, include_input=False)[0]
-        raise SettingsError(f"Setting '{first['loc'][0] if first['loc'] else ''}': {first['msg']}.") from None
-    if bool(settings.tls_cert) != bool(settings.tls_key):
-        raise SettingsError("tls_cert and tls_key must be set together.")
-    return settings
-
-
-def _default_file(environ: Mapping[str, str]) -> Path | None:
-    named = environ.get("NANNY_CONFIG")
-    if named:
-        return Path(named)
-    return DEFAULT_FILE if DEFAULT_FILE.exists() else None
-
-
-def _from_systemd(environ: Mapping[str, str]) -> dict[str, Any]:
-    """Read the credentials of the unit; all other sources take precedence."""
-    folder = environ.get("CREDENTIALS_DIRECTORY")
-    found = [(Path(folder) / name, key) for name, key in CREDENTIALS.items()] if folder else []
-    return {key: _secret_from("CREDENTIALS_DIRECTORY", str(file), key) for file, key in found if file.exists()}
-
-
-def _from_file(file: Path | None) -> dict[str, Any]:
-    if file is None:
-        return {}
-    try:
-        values = toml_file.read(file.read_bytes(), Settings.model_fields)
-    except OSError as error:
-        raise SettingsError(f"Cannot read {file}: {error.strerror}.") from error
-    except ValueError as error:
-        raise SettingsError(f"{file} is not valid TOML: {error}.") from error
-    for key in values:
-        _known(key, f"{file}: ", Settings.model_fields)
-    return values
-
-
-def _from_environment(environ: Mapping[str, str]) -> dict[str, Any]:
-    values: dict[str, Any] = {}
-    names = [PREFIX + name.upper() for name in Settings.model_fields]
-    names += [name + "_FILE" for name in names] + ["NANNY_CONFIG"]
-    for name, value in environ.items():
-        if not name.startswith(PREFIX) or name.startswith(AGENT_PREFIX) or name in PEOPLE | {"NANNY_CONFIG"}:
-            continue
-        _known(name, "Environment: ", names)
-        key = name.removeprefix(PREFIX).lower()
-        if key not in Settings.model_fields:
-            key = key.removesuffix("_file")
-            value = _secret_from(name, value, key)
-        values[key] = value
-    return values
-
-
-def _secret_from(name: str, file: str, key: str) -> str:
+def read_secret(name: str, file: str, key: str) -> str:
     """Read the value of a setting from a file."""
     read = _secret_key if key == "secret_key" else text_file.value
     try:
@@ -372,11 +301,3 @@ def _secret_key(content: bytes) -> str:
     """
     mark = "\ufeff" if text_file.marked(content) == "utf-8-sig" else ""
     return mark + text_file.decode(content)
-
-
-def _known(name: str, where: str, names: Any) -> None:
-    if name in names:
-        return
-    near = difflib.get_close_matches(name, names, n=1)
-    hint = f"; did you mean '{near[0]}'?" if near else "; docs/settings.md lists all settings."
-    raise SettingsError(f"{where}there is no setting '{name}'{hint}")

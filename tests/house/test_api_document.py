@@ -8,11 +8,10 @@ import pytest
 from fastapi.routing import APIRoute
 
 from nanny_ops.cli.short_id import LISTS
-from nanny_ops.control.api import ROUTERS
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.app import create_app
-from nanny_ops.control.legacy import api as legacy
 from nanny_ops.control.settings import Settings
+from tests.routers import ROUTERS
 
 VERBS = re.compile(
     "acknowledge|append|cancel|create|delete|download|endorse|enroll|export|fail|find|get|ingest|list|login|logout|move"
@@ -77,7 +76,7 @@ def test_schemas_have_names_for_people(document: dict[str, Any]) -> None:
 def test_the_form_of_errors_is_documented_as_its_route_declares_it(operations: dict[str, dict[str, Any]]) -> None:
     declared = {
         f"{method.lower()} {route.path}"
-        for router in (*ROUTERS, legacy.router)
+        for router in ROUTERS
         for route in router.routes
         if isinstance(route, APIRoute) and FLAT.keys() <= route.responses.keys()
         for method in route.methods

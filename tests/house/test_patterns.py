@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from nanny_ops.control.settings import Settings, load
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import SettingsError
 from tests.house.tree import Module, modules
 

@@ -147,3 +147,6 @@ async def get_latest_agent_metrics(agent_id: str, who: AsPerson, control: Contro
     if not found:
         raise NotFound("No readings of this agent are stored.")
     return Response(service.to_response(found[0]), media_type="application/json")
+
+
+DIRECT = {("POST", "/api/agent"): ingest_directly}

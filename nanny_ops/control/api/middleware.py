@@ -8,7 +8,7 @@ import os
 import random
 import re
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 
 from prometheus_client import Counter
 from starlette.exceptions import HTTPException
@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from nanny_ops.control.api.problem import is_flat, render
 from nanny_ops.control.api.request_body import PATIENCE
+from nanny_ops.control.api.router_loader import Direct
 from nanny_ops.control.api.state import State
 from nanny_ops.errors import BodyLate, NannyError, TooLarge, Unavailable
 
@@ -28,8 +29,6 @@ OPEN_WHILE_STARTING = ("/health", "/health/ready", "/metrics")
 BODY_CAP = 8 * 1024 * 1024
 #: Ends of addresses that stream to disk, with a cap of their own, once they know the sender.
 STREAMED = ("/results", "/result", "/api/releases")
-#: An endpoint that is called here, with nothing in between; it is documented by a router like all others.
-Direct = Callable[[State, Scope, Receive, Send], Awaitable[None]]
 #: Names requests in logs; a system call for each would hand the interpreter to another thread, and wait to get it back.
 _ids = random.Random(os.urandom(32))  # noqa: S311  nothing is kept secret by them
 #: An id such as ``patch-<UUID>`` in a path; UUIDs are read in either case.
@@ -41,20 +40,27 @@ _UNSTORED = (b"cache-control", b"no-store")
 
 
 class Gate:
-    """Wraps the app. ``direct`` holds the endpoints of hot paths by method and path."""
+    """Wraps the app. ``direct`` holds the endpoints of hot paths by method and path; ``load`` adds a path's routes."""
 
     def __init__(
-        self, app: ASGIApp, state: State, direct: Mapping[tuple[str, str], Direct], patience: float = PATIENCE
+        self,
+        app: ASGIApp,
+        state: State,
+        direct: Mapping[tuple[str, str], Direct],
+        patience: float = PATIENCE,
+        load: Callable[[str], None] = lambda _path: None,
     ) -> None:
         """Let requests through to ``app`` while ``state`` is ready; a body must arrive in ``patience`` seconds."""
         self._app = app
         self._patience = patience
         self._state = state
         self._direct = direct
+        self._load = load
         self._answered: dict[tuple[str, int], Counter] = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Pass one request, or refuse it with 503."""
+        self._load(scope.get("path", ""))
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return

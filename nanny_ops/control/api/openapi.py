@@ -33,6 +33,7 @@ def install(app: FastAPI) -> None:
 
     def openapi() -> dict[str, Any]:
         if app.openapi_schema is None:
+            app.state.routers.load_all()
             app.openapi_schema = complete(
                 get_openapi(title=app.title, version=app.version, summary=app.summary, routes=app.routes)
             )

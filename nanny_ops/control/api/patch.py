@@ -126,3 +126,6 @@ async def release_patch(operation_id: str, person: AsPerson, control: Control) -
     """
     operation = await control.database.write(lambda tx: service.release(tx, person, operation_id, control.clock()))
     return service.to_response(operation)
+
+
+DIRECT = {("POST", "/api/patches"): place_directly}

@@ -115,3 +115,6 @@ async def _note_replacement(control: State, agent: HostAgent) -> None:
     now = control.clock()
     if control.replacements.note(agent.id, now):
         await control.database.write(lambda tx: duplicate.flag(tx, agent.id, duplicate.REPLACED, now))
+
+
+DIRECT = {("GET", "/api/realtime"): open_directly}

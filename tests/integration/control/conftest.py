@@ -17,7 +17,8 @@ import pytest
 
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.services import user as users
-from nanny_ops.control.settings import Settings, load
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.settings_loader import load
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships

@@ -8,7 +8,7 @@ from sqlalchemy import create_engine, inspect, text
 
 from nanny_ops.cli.backup import make, restore
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.settings import load
+from nanny_ops.control.settings_loader import load
 from tests.unit.control.conftest import emptied
 
 NEWER = """

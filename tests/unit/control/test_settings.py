@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.settings import SETTINGS, Settings, load
+from nanny_ops.control.settings import SETTINGS, Settings
+from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import SettingsError
 from tests.saved_file import SAVES
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.settings import CREDENTIALS
+from nanny_ops.control.settings_loader import CREDENTIALS
 from nanny_ops.helper.settings import SETTINGS as HELPER_SETTINGS
 from nanny_ops.machine.run import run
 from tests.house.tree import ROOT

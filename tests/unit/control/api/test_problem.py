@@ -9,10 +9,11 @@ from fastapi.dependencies.models import Dependant
 from fastapi.routing import APIRoute
 from starlette.requests import Request
 
-from nanny_ops.control.api import ROUTERS, state
+from nanny_ops.control.api import state
 from nanny_ops.control.api.problem import demand, flat_addresses, from_validation, reads_flat
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import BadRequest, UnknownAction, ValidationFailed
+from tests.routers import ROUTERS
 
 
 def request(path: str, **state: Any) -> Request:

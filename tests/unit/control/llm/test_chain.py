@@ -11,7 +11,7 @@ from nanny_ops.control.llm.anthropic import AnthropicProvider
 from nanny_ops.control.llm.chain import BREAKER_FAILURES, BREAKER_SECONDS, ModelChain, make_provider
 from nanny_ops.control.llm.openai import OpenAiProvider
 from nanny_ops.control.llm.provider import Completion, Prompt
-from nanny_ops.control.settings import load
+from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited, ModelTimeout, SettingsError
 
 PROMPT = Prompt("x" * 300, [])
