@@ -1,0 +1,30 @@
+"""Headless Chromium for tests, benchmarks and screenshots."""
+
+import contextlib
+import shutil
+from collections.abc import Iterator
+
+from playwright.sync_api import Browser, sync_playwright
+
+from nanny_ops.errors import MachineError
+
+#: Playwright itself turns off background networking, component updates and sync.
+FLAGS = ("--disable-gpu", "--disable-quic")
+MISSING = "Chromium is not on PATH; ./run setup installs it."
+
+
+def find() -> str | None:
+    """Return the path of Chromium."""
+    return shutil.which("chromium") or shutil.which("chromium-browser")
+
+
+@contextlib.contextmanager
+def launch() -> Iterator[Browser]:
+    """Run Chromium; meanwhile this thread cannot run another event loop. Raises MachineError."""
+    if (program := find()) is None:
+        raise MachineError(MISSING)
+    with (
+        sync_playwright() as playwright,
+        contextlib.closing(playwright.chromium.launch(executable_path=program, args=FLAGS)) as browser,
+    ):
+        yield browser

@@ -1,0 +1,33 @@
+"""Fixtures for tests in Chromium; a test module or its conftest.py imports them.
+
+Playwright occupies the event loop of the thread, so a module that uses them has no asynchronous tests.
+"""
+
+import os
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from nanny_ops.lab import browser
+
+#: Milliseconds to wait for a condition.
+PATIENCE = 60_000
+expect.set_options(timeout=PATIENCE)
+
+
+@pytest.fixture(scope="module")
+def chromium() -> Iterator[Browser]:
+    """Return the browser of this module. Skips where there is none; with CI=true that is a failure."""
+    if browser.find() is None:
+        pytest.fail(browser.MISSING) if os.environ.get("CI") == "true" else pytest.skip(browser.MISSING)
+    with browser.launch() as running:
+        yield running
+
+
+@pytest.fixture
+def tab(chromium: Browser) -> Iterator[Page]:
+    """Return an empty tab with cookies of its own."""
+    with chromium.new_context() as context:
+        context.set_default_timeout(PATIENCE)
+        yield context.new_page()
