@@ -1,0 +1,1 @@
+"""The assistant: answers questions from the fleet's data and proposes actions. Start reading in ``supervisor``."""
