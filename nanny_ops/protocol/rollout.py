@@ -1,0 +1,213 @@
+"""Rollouts: patches and reboots of many targets, ring by ring."""
+
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
+
+from annotated_types import Ge, Le, MaxLen, MinLen
+
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
+from nanny_ops.protocol.reboot import LONGEST_TIMEOUT, SHORTEST_TIMEOUT
+
+RebootRule = Literal["never", "if-required", "always"]
+RolloutState = Literal[
+    "awaiting_approval",
+    "waiting",
+    "running",
+    "baking",
+    "paused",
+    "halted",
+    "aborting",
+    "completed",
+    "aborted",
+    "expired",
+]
+RingState = Literal["pending", "running", "baking", "passed", "halted", "skipped", "stopped"]
+#: ``missed``: a step could not start. ``skipped``: left out by a user, or because the guest is stopped or gone.
+TargetState = Literal["pending", "running", "succeeded", "failed", "missed", "skipped"]
+TargetStep = Literal["patch", "reboot", "probe"]
+RolloutAction = Literal["pause", "resume", "halt", "abort", "retry", "skip-ring"]
+FINAL_STATES = frozenset({"completed", "aborted", "expired"})
+#: Maximum number of rings and of targets in a rollout.
+MOST_RINGS, MOST_TARGETS = 20, 10_000
+
+
+@dataclass(frozen=True, kw_only=True)
+class Ring:
+    """A ring takes the targets that no earlier ring has and that match ``names`` or ``tags``, if given.
+
+    With ``percent`` it takes only as many as bring the rollout to that share of all targets.
+    """
+
+    name: Annotated[str, MaxLen(64)] = ""
+    names: Words = field(default_factory=list)
+    tags: Words = field(default_factory=list)
+    percent: Annotated[int, Ge(1), Le(100)] | None = None
+    concurrency: Annotated[int, Ge(1), Le(200)] = 4
+    #: Time to wait after the last target; the ring's targets must then still run and pass their probes.
+    bake_seconds: Annotated[int, Ge(0), Le(30 * 86_400)] = 0
+    #: The error budget, as a number and as a share of the ring; the larger one counts.
+    max_failures: Annotated[int, Ge(0), Le(MOST_TARGETS)] = 0
+    max_failure_percent: Annotated[int, Ge(0), Le(100)] = 0
+    #: Outcomes of a patch that count as success beside ``ok`` and ``nothing_to_do``.
+    accept: Annotated[list[Word], MaxLen(16)] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RolloutTerms:
+    """What a rollout does, and to which targets. Targets that no ring takes form a last ring."""
+
+    policy: PatchTerms
+    reboot: RebootRule = "never"
+    select: Select = field(default_factory=Select)
+    exclude: Select = field(default_factory=Select)
+    #: Select all guests of the team; required if ``select`` is empty.
+    all: bool = False
+    rings: Annotated[list[Ring], MaxLen(MOST_RINGS)] = field(default_factory=list)
+    #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
+    service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
+    #: Number of different users who must approve the plan, and hours until the request expires.
+    approvers: Annotated[int, Ge(0), Le(2)] = 0
+    approval_hours: Annotated[int, Ge(1), Le(720)] = 72
+    #: How long a target may wait for its agent, its service or quorum before it counts as missed.
+    wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
+    reboot_timeout_seconds: Annotated[int, Ge(SHORTEST_TIMEOUT), Le(LONGEST_TIMEOUT)] = 900
+
+
+@dataclass(frozen=True, kw_only=True)
+class RolloutRequest(RolloutTerms):
+    """A request to plan or start a rollout; without ``window`` and ``until`` it has no time limit."""
+
+    name: Annotated[str, MaxLen(128)] = ""
+    #: ID or name of the window in whose occurrences it runs.
+    window: Annotated[str, MaxLen(128)] = ""
+    #: Instead of a window: it runs from now until this time, in ISO 8601, and then pauses.
+    until: Annotated[str, MaxLen(64)] = ""
+    #: Start only if the plan still has this hash, of which 12 digits are enough.
+    plan_hash: Annotated[str, MaxLen(64)] = ""
+    team_id: Annotated[str, MaxLen(64)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlannedPackage:
+    """A package that is to be upgraded; ``security`` is null if the distribution does not mark security updates."""
+
+    name: str
+    old_version: str
+    version: str
+    security: bool | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlannedTarget:
+    """What a rollout is expected to do to a target."""
+
+    target: str
+    name: str
+    node: str
+    services: list[str]
+    #: Null if no dry run has looked at the target.
+    packages: list[PlannedPackage] | None
+    dry_run_at: str | None
+    reboot: Literal["yes", "no", "unknown"]
+    protection: Literal["none", "snapshot", "backup"]
+    #: Why the target may be without protection, and what else may keep it from being patched or rebooted.
+    protection_gap: str = ""
+    warning: str = ""
+    estimate_seconds: int
+    estimate_source: Literal["history", "default"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlannedRing:
+    """A ring with its targets; ``error_budget`` is the number of them that may fail."""
+
+    name: str
+    concurrency: int
+    bake_seconds: int
+    error_budget: int
+    targets: list[PlannedTarget]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RolloutPlan:
+    """A plan; ``hash`` covers terms, window, targets, packages, reboots and protection, but no ages or estimates."""
+
+    hash: str
+    request: RolloutRequest
+    rings: list[PlannedRing]
+    skipped: list[Skipped]
+    #: For the targets that are not done; the end is null if they fit into no known window.
+    estimate_seconds: int
+    estimated_end: str | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanApprovalRequest:
+    """Approve the plan with this hash, of which 12 digits are enough."""
+
+    plan_hash: Annotated[str, MinLen(12), MaxLen(64)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanApproval:
+    """A user's approval of the current plan."""
+
+    user_id: str
+    email: str
+    at: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class RolloutTarget:
+    """A target of a rollout; ``ring`` counts from 0, and ``orders`` has the ID of the last order of each step."""
+
+    ring: int
+    target: str
+    name: str
+    node: str
+    state: TargetState
+    step: TargetStep
+    outcome: str | None
+    reason: str
+    orders: dict[str, str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RingStatus:
+    """The progress of a ring; ``counts`` has the number of targets by state."""
+
+    name: str
+    state: RingState
+    size: int
+    error_budget: int
+    counts: dict[str, int]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rollout:
+    """A rollout; ``status`` and ``outcome`` are those of its order, ``ring`` is the index of the current ring."""
+
+    id: str
+    team_id: str
+    name: str
+    state: RolloutState
+    status: str
+    outcome: str | None
+    reason: str
+    request: RolloutRequest
+    schedule_id: str
+    ring: int
+    rings: list[RingStatus]
+    counts: dict[str, int]
+    #: What its state allows.
+    actions: list[RolloutAction]
+    plan_hash: str
+    approvals: list[PlanApproval]
+    approval_expires_at: str | None
+    window_end: str | None
+    bake_until: str | None
+    created_by: str
+    created_at: str
+    started_at: str | None
+    finished_at: str | None
