@@ -13,8 +13,6 @@ from pydantic import ConfigDict, TypeAdapter, ValidationError
 from pydantic.dataclasses import dataclass as checked
 from pydantic_core import from_json
 
-from nanny_ops.control.api import agent as agent_edge
-from nanny_ops.control.api import enrollment
 from nanny_ops.control.api.problem import flat, from_validation
 from nanny_ops.control.api.state import Take, host_agent, peer_of, person, set_dialect, state_of
 from nanny_ops.control.legacy.agent import to_legacy, to_status
@@ -171,7 +169,9 @@ async def _list(request: Request, _body: Json, _take: Take) -> Json:
 
 
 async def _revoke(request: Request, body: Json, _take: Take) -> Json:
-    await agent_edge.revoke_agent(_agent_id(body), await person(request), state_of(request))
+    from nanny_ops.control.api.agent import revoke_agent  # routers load at their first use
+
+    await revoke_agent(_agent_id(body), await person(request), state_of(request))
     return {"success": True, "message": "agent revoked"}
 
 
@@ -198,7 +198,9 @@ ACTIONS: dict[str, Callable[[Request, Json, Take], Awaitable[Json]]] = {
 
 
 async def _command(request: Request, body: Any) -> Any:
-    return await enrollment.enroll_agent(body, request, state_of(request), peer_of(request))
+    from nanny_ops.control.api.enrollment import enroll_agent  # routers load at their first use
+
+    return await enroll_agent(body, request, state_of(request), peer_of(request))
 
 
 def _agent_id(body: Json) -> str:

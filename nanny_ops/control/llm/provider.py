@@ -4,13 +4,16 @@ import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import Annotated, Any, Protocol, TypeVar
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Annotated, Any, Protocol, TypeVar
 
-import httpx
 import msgspec
 
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited
 from nanny_ops.protocol.investigation import ChatMessage
+
+if TYPE_CHECKING:
+    import httpx
 
 T = TypeVar("T")
 TokenCount = Annotated[int, msgspec.Meta(ge=0, le=10_000_000)]
@@ -65,6 +68,8 @@ def estimate_tokens(text: str) -> int:
 
 async def post(model: str, url: str, headers: Mapping[str, str], body: dict[str, Any], response_type: type[T]) -> T:
     """Send JSON and decode the response. Raises ModelFailed, without the response's text: it may repeat the key."""
+    import httpx  # not needed without a model
+
     timeout = httpx.Timeout(None, connect=CONNECT_TIMEOUT)
     content = bytearray()
     try:
@@ -84,15 +89,15 @@ async def post(model: str, url: str, headers: Mapping[str, str], body: dict[str,
         raise ModelFailed(f"The response of the model {model} has an unknown format; check the base URL.") from None
 
 
-def _check_status(model: str, response: httpx.Response) -> None:
+def _check_status(model: str, response: "httpx.Response") -> None:
     status = response.status_code
     if response.is_success:
         return
-    if status == httpx.codes.TOO_MANY_REQUESTS:
+    if status == HTTPStatus.TOO_MANY_REQUESTS:
         wait = response.headers.get("retry-after", "")
         seconds = int(wait[:6]) if wait.isdecimal() else DEFAULT_WAIT
         raise ModelRateLimited(f"The provider of the model {model} limits the rate of requests.", retry_after=seconds)
-    if response.is_server_error or status == httpx.codes.REQUEST_TIMEOUT:
+    if response.is_server_error or status == HTTPStatus.REQUEST_TIMEOUT:
         raise ModelFailed(f"The provider of the model {model} answered with status {status}.")
     setting = SETTING_BY_STATUS.get(status, "the base URL, the model's name and the size of its context")
     raise ModelMisconfigured(f"The provider of the model {model} answered with status {status}; check {setting}.")

@@ -5,15 +5,17 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from nanny_ops.control.services.investigation import timeout_of
 from nanny_ops.control.services.investigation_model import Decision, ModelAdvisor
 from nanny_ops.control.services.transcript import RULES, Transcript
 from nanny_ops.control.settings import Settings
-from nanny_ops.diagnosis import engine
-from nanny_ops.diagnosis.rule import Rule, load_rules
 from nanny_ops.errors import BudgetExhausted, ModelFailed
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
+
+if TYPE_CHECKING:  # probes and rules are loaded by the first investigation
+    from nanny_ops.diagnosis.rule import Rule
 
 #: Steps of which nothing was permitted, after which a model is not asked again.
 MAX_REFUSED_STEPS = 3
@@ -27,14 +29,18 @@ class Planner:
         """Read the site's rules, if any. Raises SettingsError."""
         self._settings, self._advisor, self._clock = settings, advisor, clock
         if settings.rule_dir is not None:
-            self._rules = load_rules(settings.rule_dir)
+            _ = self._rules
 
     @cached_property
-    def _rules(self) -> Sequence[Rule]:
-        return load_rules()
+    def _rules(self) -> Sequence["Rule"]:
+        from nanny_ops.diagnosis.rule import load_rules
+
+        return load_rules(self._settings.rule_dir)
 
     async def decide(self, transcript: Transcript) -> Decision:
         """Return the next step or the diagnosis. Raises ModelFailed, unless the rules answer in the model's place."""
+        from nanny_ops.diagnosis import engine
+
         verdict = await asyncio.to_thread(lambda: engine.next_step(*self._inputs(transcript)))
         limit = self._resource_limit(transcript)
         if not isinstance(verdict, Diagnosis):
@@ -56,9 +62,13 @@ class Planner:
 
     async def conclude(self, transcript: Transcript, reason: str) -> Decision:
         """Return what the rules make of the results so far, marked as partial for a reason."""
+        from nanny_ops.diagnosis import engine
+
         return Decision(await asyncio.to_thread(lambda: engine.conclude(*self._inputs(transcript), partial=reason)))
 
     async def _ask_model(self, advisor: ModelAdvisor, transcript: Transcript, verdict: Diagnosis) -> Decision:
+        from nanny_ops.diagnosis import engine
+
         measures = await asyncio.to_thread(lambda: engine.measures(*self._inputs(transcript)))
         limit = self._step_limit(transcript)
         decision = await advisor.decide(transcript, {"verdict": verdict, "measures": measures}, last=bool(limit))
@@ -73,7 +83,7 @@ class Planner:
         )
         return replace(decision, content=diagnosis)
 
-    def _inputs(self, transcript: Transcript) -> tuple[str, Scope, list[StepResults], Sequence[Rule]]:
+    def _inputs(self, transcript: Transcript) -> tuple[str, Scope, list[StepResults], Sequence["Rule"]]:
         return transcript.question, transcript.scope, transcript.rule_results, self._rules
 
     def _resource_limit(self, transcript: Transcript) -> str:
