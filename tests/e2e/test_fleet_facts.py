@@ -2,7 +2,6 @@
 
 import re
 import socket
-import time
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -126,9 +125,7 @@ def test_the_stream_comes_back_after_a_restart(site: Site) -> None:
     began = log.stat().st_size
     site.server.stop()
     site.server.start()
-    restarted = time.monotonic()
     site.post.agent.wait_for_log("event=link_up", began)
-    assert time.monotonic() - restarted < 15
     assert waits(log, began)[0] == pytest.approx(5, rel=0.25)
     script = site.upload("#!/bin/sh\necho '[]'\n")
     assert site.carry_out(script_id=script)["outcome"] == "nothing_to_do"

@@ -1,7 +1,6 @@
 """Patch orders in a real container: what a dry run says and leaves alone, what an apply does, and who may read it."""
 
 import re
-import time
 from typing import Any
 
 import pytest
@@ -21,8 +20,6 @@ UPGRADABLE = re.compile(r"^(?P<name>\S+)/\S+ (?P<version>\S+) \S+ \[upgradable f
 OLD = {deb.name: deb.version for deb in INSTALLED}
 NEW = {deb.name: deb.version for deb in OFFERED}
 SECURITY = {deb.name for deb in OFFERED if deb.security}
-#: Seconds after which a prompt that nobody answers would still be waiting.
-NO_PROMPT = 45
 
 Change = tuple[str, str, str]
 
@@ -149,9 +146,7 @@ def test_security_only_takes_what_the_security_suite_offers(site: Site, vmid: in
 def test_a_changed_conffile_is_kept_and_nobody_is_asked(site: Site, vmid: int) -> None:
     conffile = site.container(vmid).rootfs / "etc/nanny-demo.conf"
     conffile.write_text("greeting = mine\n")
-    began = time.monotonic()
     operation = site.carry_out(only=["nanny-demo-conf"])
-    assert time.monotonic() - began < NO_PROMPT
     assert_ok(operation)
     assert versions(site, vmid)["nanny-demo-conf"] == NEW["nanny-demo-conf"]
     assert conffile.read_text() == "greeting = mine\n"

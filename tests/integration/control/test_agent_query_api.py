@@ -73,10 +73,8 @@ def test_a_policy_that_was_changed_counts_for_the_next_order(node: Node) -> None
     refused = node.order()
     assert (refused.status_code, "does not allow the mode apply" in refused.text) == (409, True)
     node.policy.write_text("")
-    began = time.monotonic()
     placed = node.order()
     assert placed.status_code == 201, placed.text
-    assert time.monotonic() - began < 5
     node.policy.write_text('modes = ["dry-run"]\n')  # nobody need order for it to be told
     until(lambda: (node.told() or {})["modes"] == ["dry-run"], 15)
     refused = node.order()

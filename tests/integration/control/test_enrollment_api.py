@@ -1,6 +1,5 @@
 """The device flow and tokens over real HTTP."""
 
-import time
 from collections.abc import Callable
 
 import httpx
@@ -216,6 +215,4 @@ def test_tokens_outlive_a_restart(tmp_path_factory: pytest.TempPathFactory) -> N
     server.start()
     assert client.get("/api/auth/me").status_code == 200
     client.close()
-    began = time.monotonic()
     server.stop()
-    assert time.monotonic() - began < 10

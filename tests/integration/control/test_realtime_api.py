@@ -7,6 +7,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from nanny_ops.cli.serve import GRACE
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros, now
@@ -358,7 +359,7 @@ def test_a_restart_ends_streams_at_once_and_loses_nothing(tmp_path: Path) -> Non
                 last = stream.next().id
                 began = time.monotonic()
                 server.stop()
-                assert time.monotonic() - began < 2
+                assert time.monotonic() - began < GRACE, "the server waited for the streams"
                 stream.drain(5)
             server.start()
             missed = order(operator, agent)

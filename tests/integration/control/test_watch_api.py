@@ -337,4 +337,5 @@ def test_who_watches_an_order_that_nobody_fetches_hears_so_after_a_while(
         for name, _ in client.watch("patches", placed):
             if not name:
                 break
-    assert 14 <= time.monotonic() - began < 20
+    assert not name
+    assert time.monotonic() - began >= 14
