@@ -19,6 +19,7 @@ from nanny_ops.control.api.router_loader import RouterLoader
 from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import Streams
 from nanny_ops.control.bus import Bus
+from nanny_ops.control.driver import Driver
 from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
@@ -98,6 +99,7 @@ def create_app(settings: Settings) -> FastAPI:
     """Return the control plane as an ASGI app."""
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
+    driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
@@ -106,6 +108,7 @@ def create_app(settings: Settings) -> FastAPI:
             scheduler.Ticker(state.database, state.settings, state.counts), state.investigator.expire_overdue
         )
         opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else ticker.start())
+        opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else driver.start())
         try:
             yield
         finally:
@@ -114,6 +117,7 @@ def create_app(settings: Settings) -> FastAPI:
                 ticker.shutdown(wait=False)
             opening.cancel()
             await asyncio.gather(opening, return_exceptions=True)
+            await driver.stop()
             await runner.stop()
             await state.investigator.stop()
             await state.streams.stop()

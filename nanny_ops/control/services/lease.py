@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from nanny_ops.control.services import audit, capacity, hold, relocation
+from nanny_ops.control.services import audit, capacity, hold, parent_order, relocation
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.capacity import Bounds
 from nanny_ops.control.services.order_kind import WAITS
@@ -52,7 +52,7 @@ NOBODY_KNOWS = (
 class Reply:
     """An answer, or why the agent must wait. ``ended`` is the operation if this has ended it.
 
-    ``bound`` is target, node, storage, cluster, rest or lease.
+    ``bound`` is target, node, storage, cluster, rest, parent or lease.
     """
 
     answer: AckAnswer | None = None
@@ -79,7 +79,7 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
         return _ask_again(tx, operation, ack.claim, now)
     if operation.kind == "patch" and operation.vmid and (left := relocation.leave(tx, operation, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
-    if wait := _busy(tx, operation, now) or _full(tx, operation, bounds, now):
+    if wait := _held_back(tx, operation, now) or _busy(tx, operation, now) or _full(tx, operation, bounds, now):
         return wait
     operation, refused = hold.begin(tx, operation, now, amends=ack.amends)
     if refused:
@@ -162,6 +162,14 @@ def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer
         lease_until=_lease_end(now) if claim else None,
     )
     return _answer(moved, leased=bool(claim))
+
+
+def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
+    """Return that an order must wait for its parent; it takes no place in the row meanwhile."""
+    if not (why := parent_order.why_wait(tx, operation, now)):
+        return None
+    operations.change(tx, operation, asked_at=0, reason=WAITS + why)
+    return Reply(wait=TargetBusy(why, retry_after=AGAIN), bound="parent")
 
 
 def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:

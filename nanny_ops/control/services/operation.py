@@ -6,7 +6,7 @@ from typing import Any
 
 import structlog
 
-from nanny_ops.control.services import agent_query, audit, breaker, completion_events
+from nanny_ops.control.services import agent_query, audit, breaker, completion_events, parent_order
 from nanny_ops.control.services.order_kind import Verb, channel_of, find, record_of
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.services.process_metrics import ProcessMetrics
@@ -57,6 +57,7 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
         log_audit(tx, moved, "end", now)
         breaker.note(tx, moved, now)
         completion_events.emit(tx, moved, now)
+        parent_order.wake_parent(tx, moved, now)
     return moved
 
 

@@ -149,6 +149,16 @@ class OrderKind(Generic[Request, Result, Response]):
     def on_end(self, tx: Tx, operation: Operation, result: Result, now: datetime) -> None:
         """Note what else follows from the first result of an order."""
 
+    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+        """Take one step of a parent order; return when the next one is due, unless a child ends before."""
+        del tx, operation, now
+        return None
+
+    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+        """Return why a child of such an order must wait when its agent asks to begin; empty if it need not."""
+        del tx, parent, child, now
+        return ""
+
 
 #: How the reason of an order begins that is ready to start and must wait.
 WAITS = "It waits: "

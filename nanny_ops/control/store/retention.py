@@ -9,11 +9,12 @@ from nanny_ops.control.store import event
 from nanny_ops.control.store.columns import metadata
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import patch_batches
+from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
 from nanny_ops.control.store.tables import operations, package_changes, patch_reports
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are an operation's own and go with it; whatever else names an operation keeps it.
-OWN = (package_changes, patch_reports)
+OWN = (package_changes, patch_reports, rollout_targets, rollouts)
 #: What columns are called that name an operation without being a key.
 NAMING = frozenset({"operation_id", "removed_by"})
 

@@ -33,8 +33,11 @@ STAYING = frozenset(
         "patch_batches",
         "play_reports",
         "releases",
+        "rollout_targets",
+        "rollouts",
         "scripts",
         "signing_keys",
+        "wakeups",
     }
 )
 

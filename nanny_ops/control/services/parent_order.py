@@ -1,0 +1,58 @@
+"""Parent orders, which place other orders: each step is one transaction, so a restart loses and repeats nothing."""
+
+from datetime import datetime
+
+from nanny_ops.control.services import order_kind
+from nanny_ops.control.store import lease as locks
+from nanny_ops.control.store import operation as store
+from nanny_ops.control.store import wakeup
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.operation import OPEN
+
+
+def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> Operation | None:
+    """Take one step of a parent order; return the order if that ended it."""
+    # Parent orders of a team share services and clusters, so two control planes must not decide for them at once.
+    locks.lock_target(tx, team_id, "parent orders")
+    wakeup.clear(tx, order_id)
+    parent = store.get(tx, order_id, None, [team_id])
+    if parent is None or parent.status not in OPEN:
+        return None
+    if (again := order_kind.find(parent.kind).advance(tx, parent, now)) is not None:
+        wakeup.add(tx, parent, micros(again))
+        return None
+    after = store.find(tx, order_id)
+    return after if after is not None and after.status not in OPEN else None
+
+
+def advance_due(tx: Tx, now: datetime) -> int:
+    """Take one step of each order that is due, in the caller's transaction; return their number."""
+    due = wakeup.due(tx, micros(now))
+    for order_id, team_id in due.items():
+        advance(tx, order_id, team_id, now)
+    return len(due)
+
+
+def postpone(tx: Tx, order_id: str, team_id: str, until: datetime) -> None:
+    """Replace an order's wakeups with a later one."""
+    wakeup.clear(tx, order_id)
+    wakeup.add_by_id(tx, order_id, team_id, micros(until))
+
+
+def wake_parent(tx: Tx, child: Operation, now: datetime) -> None:
+    """Have the parent of an order advanced, if it has one."""
+    if parent_id := _parent_id(child):
+        wakeup.add_by_id(tx, parent_id, child.team_id, micros(now))
+
+
+def why_wait(tx: Tx, child: Operation, now: datetime) -> str:
+    """Return why an order's parent does not let it begin now; empty if it may."""
+    parent = store.find(tx, parent_id) if (parent_id := _parent_id(child)) else None
+    return "" if parent is None else order_kind.find(parent.kind).admit(tx, parent, child, now)
+
+
+def _parent_id(child: Operation) -> str:
+    """Return the ID of the parent order; a batch is no order."""
+    return "" if child.batch_id is None or child.batch_id.startswith("batch-") else child.batch_id
