@@ -1,7 +1,6 @@
 """Run the control plane."""
 
 import gc
-import ipaddress
 import os
 import resource
 import socket
@@ -23,7 +22,7 @@ with without("rich", "pygments"):  # structlog would load both to colour traces,
     from fastapi import FastAPI
 
     from nanny_ops.control.app import configure_logging, create_app
-    from nanny_ops.control.settings import Settings
+    from nanny_ops.control.settings import Settings, is_loopback
     from nanny_ops.control.settings_loader import load
 
 app = Noun()
@@ -75,7 +74,7 @@ def allow_open_files() -> None:
 
 def refuse_open_bind(settings: Settings) -> None:
     """Raise SettingsError for an address others can reach when nothing encrypts what they send."""
-    if settings.tls_cert or settings.behind_proxy or _is_loopback(settings.host):
+    if settings.tls_cert or settings.behind_proxy or is_loopback(settings.host):
         return
     raise SettingsError(
         f"Will not listen on {settings.host} in plain text: passwords and tokens would travel readable. "
@@ -171,12 +170,3 @@ class Server(uvicorn.Server):
                 app.state.control.phase = "draining"
             app.state.control.streams.close_all()
         await super().shutdown(sockets)
-
-
-def _is_loopback(host: str) -> bool:
-    if host == "localhost":
-        return True
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False

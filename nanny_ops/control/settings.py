@@ -1,5 +1,6 @@
 """Settings of the control plane."""
 
+import ipaddress
 import json
 import re
 from dataclasses import dataclass
@@ -19,6 +20,30 @@ def _check_base_url(url: str) -> str:
     if url and (match is None or int(match[1] or 0) > 65535):
         raise ValueError("give a URL without credentials, such as http://localhost:11434/v1")
     return url.strip()
+
+
+def origin_of(url: str) -> str:
+    """Return the origin of an HTTP URL as browsers write it, or an empty text for anything else."""
+    match = re.match(r"(https?)://([a-z0-9_.-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?(?:[/?#]|\Z)", url.lower())
+    if match is None:
+        return ""
+    scheme, host, port = match.groups("")
+    return f"{scheme}://{host}{'' if scheme + port in {'http:80', 'https:443'} else port}"
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a name or an address means this machine."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def _check_origins(given: str) -> str:
+    origins = [origin_of(item.strip()) for item in given.split(",") if item.strip()]
+    if not all(origins):
+        raise ValueError("give each origin in full, such as https://app.example.com; * is not allowed")
+    return ",".join(origins)
 
 
 BaseUrl = Annotated[str, AfterValidator(_check_base_url)]
@@ -70,6 +95,27 @@ class Settings(BaseModel):
         "", description="URL by which users and agents reach the control plane; shown as verification_uri."
     )
     rate_limits: Literal["on", "off"] = Field("on", description="Enable request limits; off is for benchmarks.")
+    rate_limit_requests: int = Field(
+        100, ge=1, le=1_000_000, description="Requests per minute and user to the chat and operator APIs."
+    )
+    max_message_length: int = Field(
+        10_000, ge=1, le=1_000_000, description="Maximum number of characters of a message."
+    )
+    max_thread_messages: int = Field(1000, ge=1, le=1_000_000, description="Maximum number of messages in a thread.")
+    environment: Literal["production", "development"] = Field(
+        "production", description="With development, local clients can sign in without a password."
+    )
+    authorized_javascript_origins: Annotated[str, AfterValidator(_check_origins)] = Field(
+        "", description="Origins of other sites whose pages may call the API, separated by commas."
+    )
+    oidc_issuer: BaseUrl = Field(
+        "https://accounts.google.com", description="Issuer URL of the OpenID Connect provider."
+    )
+    oidc_client_id: str = Field("", description="Client ID at that provider; if empty, single sign-on is off.")
+    oidc_client_secret: SecretStr = Field(SecretStr(""), description="Client secret at that provider.")
+    oidc_signup_domains: str = Field(
+        "", description="E-mail domains, separated by commas, whose users become viewers at their first sign-in."
+    )
     log_format: Literal["console", "json"] = Field("console", description="Format of the log on stderr.")
     log_level: Literal["debug", "info", "warning", "error"] = Field("info", description="Minimum severity to log.")
     result_cap_bytes: int = Field(
@@ -203,13 +249,16 @@ class Settings(BaseModel):
     def _from_json(cls, given: Any) -> Any:
         return json.loads(given or "[]") if isinstance(given, str) else given
 
-    @field_validator("llm_redact", mode="before")
+    @field_validator("llm_redact", "authorized_javascript_origins", "oidc_signup_domains", mode="before")
     @classmethod
     def _from_list(cls, given: Any) -> Any:
+        if isinstance(given, str) and given.startswith('["'):
+            given = json.loads(given)
         return ",".join(map(str, given)) if isinstance(given, list) else given
 
     @field_validator(
         "rate_limits",
+        "environment",
         "log_format",
         "log_level",
         "snapshot_prune",
@@ -233,6 +282,11 @@ class Settings(BaseModel):
             provider=self.llm_provider, model=self.llm_model, base_url=self.llm_base_url, api_key=self.llm_api_key
         )
         return [first, *self.llm_fallbacks]
+
+    @property
+    def origins(self) -> list[str]:
+        """Return the authorized origins."""
+        return [origin for origin in self.authorized_javascript_origins.split(",") if origin]
 
     @property
     def address(self) -> str:

@@ -4,21 +4,23 @@
 
     NannyError
     ├── BadRequest (400)
-    │   ├── ValidationFailed (400 to agents, 422 to operators)
+    │   ├── ValidationFailed (400 to agents, 422 to operators): DataUnreadable · DataInvalid · MessageInvalid
     │   ├── UnknownChannel · UnknownAction · NoScriptForTarget · OperationMismatch
     │   └── AuthorizationPending · SlowDown · ExpiredToken · AccessDenied · InvalidGrant      RFC 8628, RFC 6749
     ├── Unauthorized (401): TokenMissing · TokenMalformed · TokenInvalid · TokenExpired · LoginFailed
-    ├── Forbidden (403): AgentRevoked
-    ├── NotFound (404)
+    ├── Forbidden (403): AgentRevoked · FileForbidden
+    ├── NotFound (404): FileMissing
     ├── MethodNotAllowed (405)
     ├── BodyLate (408)
-    ├── Conflict (409): Fenced
+    ├── Conflict (409): Fenced · RecordExists
     ├── TooLarge (413)
     ├── Later (423): TargetBusy · LeaseHeld
     ├── RateLimited (429)
-    ├── Internal (500)
+    ├── Internal (500): Misconfigured · QueryFailed · RunFailed
+    ├── ServiceFailed (502)
     ├── ModelFailed (502): ModelRateLimited · ModelTimeout · ModelMisconfigured · BudgetExhausted
-    ├── Unavailable (503): NotConfigured
+    ├── Unavailable (503): NotConfigured · DatabaseUnreachable
+    ├── ServiceTimeout (504): RunTimeout
     ├── AgentError (agent side, never an HTTP answer)
     │   ├── NotRegistered · AlreadyRegistered · AlreadyRunning · TokenFileBroken · TrustedKeysBroken · IdentityRefused
     │   └── Unreachable · Rejected · ForeignHost
@@ -99,6 +101,21 @@ from nanny_ops.errors.machine import (
     VerbRefused,
 )
 from nanny_ops.errors.model import BudgetExhausted, ModelFailed, ModelMisconfigured, ModelRateLimited, ModelTimeout
+from nanny_ops.errors.operator import (
+    DatabaseUnreachable,
+    DataInvalid,
+    DataUnreadable,
+    FileForbidden,
+    FileMissing,
+    MessageInvalid,
+    Misconfigured,
+    QueryFailed,
+    RecordExists,
+    RunFailed,
+    RunTimeout,
+    ServiceFailed,
+    ServiceTimeout,
+)
 from nanny_ops.errors.proxmox import (
     BackupFreezes,
     BackupLimit,
@@ -147,9 +164,14 @@ __all__ = [
     "BudgetExhausted",
     "CommandRefused",
     "Conflict",
+    "DataInvalid",
+    "DataUnreadable",
+    "DatabaseUnreachable",
     "DiskFull",
     "ExpiredToken",
     "Fenced",
+    "FileForbidden",
+    "FileMissing",
     "Forbidden",
     "ForeignHost",
     "GuestAgentError",
@@ -172,7 +194,9 @@ __all__ = [
     "LeaseHeld",
     "LoginFailed",
     "MachineError",
+    "MessageInvalid",
     "MethodNotAllowed",
+    "Misconfigured",
     "ModelFailed",
     "ModelMisconfigured",
     "ModelRateLimited",
@@ -192,8 +216,14 @@ __all__ = [
     "ProxmoxGone",
     "ProxmoxUnauthorized",
     "ProxmoxUnreachable",
+    "QueryFailed",
     "RateLimited",
+    "RecordExists",
     "Rejected",
+    "RunFailed",
+    "RunTimeout",
+    "ServiceFailed",
+    "ServiceTimeout",
     "SettingsError",
     "SlowDown",
     "SnapshotImpossible",

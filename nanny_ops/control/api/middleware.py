@@ -6,7 +6,6 @@ Plain ASGI: a wrapped request object per call would cost more than the rest of t
 import asyncio
 import os
 import random
-import re
 import time
 from collections.abc import Callable, Mapping
 
@@ -15,14 +14,14 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from nanny_ops.control.api import cors
+from nanny_ops.control.api.address import API_VERSION, canonical
 from nanny_ops.control.api.problem import is_flat, render
 from nanny_ops.control.api.request_body import PATIENCE
 from nanny_ops.control.api.router_loader import Direct
 from nanny_ops.control.api.state import State
 from nanny_ops.errors import BodyLate, NannyError, TooLarge, Unavailable
 
-#: Version of the operator API (section "API versioning" of its document).
-API_VERSION = "2.0.0"
 OPEN_WHILE_STARTING = ("/health", "/health/ready", "/metrics")
 #: Bytes of a body that a framework reads into memory, asked or not, before anybody knows who sends it; a script of
 #: 1 MiB written with escapes fits.
@@ -31,8 +30,6 @@ BODY_CAP = 8 * 1024 * 1024
 STREAMED = ("/results", "/result", "/api/releases")
 #: Names requests in logs; a system call for each would hand the interpreter to another thread, and wait to get it back.
 _ids = random.Random(os.urandom(32))  # noqa: S311  nothing is kept secret by them
-#: An id such as ``patch-<UUID>`` in a path; UUIDs are read in either case.
-_ID = re.compile(r"/[a-z]+-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?=/|$)", re.IGNORECASE | re.ASCII)
 _VERSION_HEADER = (b"x-api-version", API_VERSION.encode())
 _STREAM = (b"content-type", b"text/event-stream; charset=utf-8")
 #: Answers hold tokens and what only their reader may see; an endpoint may say otherwise (RFC 6749, section 5.1).
@@ -56,20 +53,24 @@ class Gate:
         self._state = state
         self._direct = direct
         self._load = load
+        self._origins = state.settings.origins
         self._answered: dict[tuple[str, int], Counter] = {}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Pass one request, or refuse it with 503."""
-        self._load(scope.get("path", ""))
+        if "path" in scope:
+            scope.setdefault("state", {})["sent_path"] = scope["path"]
+            scope["path"] = canonical(scope["path"])
+            self._load(scope["path"])
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        if not scope["path"].islower():
-            scope["path"] = _ID.sub(lambda found: found[0].lower(), scope["path"])
         call = _Call(self, scope, send)
         if scope["method"] == "HEAD" and not is_flat(scope):  # fetching a script begins an agent's order
             scope = {**scope, "method": "GET"}
-        if self._state.phase != "ready" and scope["path"] not in OPEN_WHILE_STARTING:
+        if self._origins and (preflight := cors.allow(scope, self._origins)) is not None:
+            await preflight(scope, receive, call.send)
+        elif self._state.phase != "ready" and scope["path"] not in OPEN_WHILE_STARTING:
             error = Unavailable(f"The control plane is {self._state.phase}.")
             await render(Request(scope, receive), error)(scope, receive, call.send)
         elif (direct := self._direct.get((scope["method"], scope["path"]))) is not None:
@@ -148,7 +149,7 @@ class _Call:
         if message["type"] == "http.response.start":
             headers = message["headers"]
             streams = _STREAM in headers
-            headers += ((b"x-request-id", self._id.encode()), _VERSION_HEADER)
+            headers += ((b"x-request-id", self._id.encode()), _VERSION_HEADER, *self._state.get("headers", ()))
             if (quota := self._state.get("quota")) is not None:
                 headers += quota.headers
             if self._private and not any(name == b"cache-control" for name, _ in headers):

@@ -10,10 +10,19 @@ from fastapi.openapi.utils import get_openapi
 from nanny_ops.control.api.problem import FLAT
 
 #: Addresses that need no token.
-SIGN_IN = frozenset({"/api/auth", "/api/auth/login", "/api/auth/token", "/api/auth/refresh"})
-PUBLIC = frozenset({"/health", "/health/ready", "/metrics"}) | SIGN_IN
+SIGN_IN = frozenset(
+    {
+        "/api/auth",
+        "/api/auth/login",
+        "/api/auth/token",
+        "/api/auth/refresh",
+        "/api/auth/callback",
+        "/api/auth/dev_login",
+    }
+)
+PUBLIC = frozenset({"/health", "/health/ready", "/metrics", "/api/health", "/api/config", "/api/auth/config"}) | SIGN_IN
 #: Addresses where a token may be given but need not be.
-OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent")})
+OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent"), ("get", "/health/dependencies")})
 INSTANT = "2026-01-31T02:00:00.000Z"
 MEANINGS = {
     400: ("bad_request", "BAD_REQUEST", "The request cannot be understood, or a field is wrong"),
@@ -63,6 +72,7 @@ def _named(document: dict[str, Any]) -> dict[str, Any]:
     text = json.dumps(document)
     for found, name in (
         (r"Listed_(\w+?)(?:Row)?_", r"\1List"),
+        (r"Envelope_(\w+?)_", r"\1Envelope"),
         (r"Body_login_by_form", "LoginForm"),
         (r"(\w+)-Input", r"\1Input"),
         (r"(\w+)-Output", r"\1"),

@@ -1,5 +1,6 @@
 """How an error looks on the wire: flat for agents, nested for operators, from one class."""
 
+import json
 import re
 import uuid
 from collections.abc import Iterable
@@ -14,15 +15,20 @@ from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 from starlette.types import Scope
 
+from nanny_ops.control.api.address import API_VERSION, OPERATOR_PATHS
 from nanny_ops.control.services.principal import HostAgent
+from nanny_ops.control.store.database import is_query_error
 from nanny_ops.errors import (
     BadRequest,
     BodyLate,
+    DatabaseUnreachable,
     Internal,
     MethodNotAllowed,
     NannyError,
     NotFound,
+    QueryFailed,
     TooLarge,
+    Unavailable,
     UnknownAction,
     ValidationFailed,
 )
@@ -37,6 +43,17 @@ FLAT: dict[int | str, dict[str, Any]] = {"default": {"description": "A flat erro
 #: Errors of a body that does not say which of several records it is.
 UNION_TAGS = {"union_tag_invalid", "union_tag_not_found"}
 NOT_JSON = "body: must be a JSON object, sent with the header 'Content-Type: application/json'."
+#: Outside the chat and operator APIs, released clients know these errors by their general codes.
+GENERAL_CODES = {
+    DatabaseUnreachable.operator_code: Unavailable.operator_code,
+    QueryFailed.operator_code: Internal.operator_code,
+}
+
+
+class _ErrorResponse(JSONResponse):
+    def render(self, content: Any) -> bytes:
+        # A message may quote input with a lone surrogate, which UTF-8 cannot encode.
+        return json.dumps(content, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
 
 
 def install(app: FastAPI, routers: Iterable[APIRouter]) -> None:
@@ -53,8 +70,10 @@ def render(request: Request, error: NannyError) -> JSONResponse:
     is_flat = reads_flat(request)
     trace = getattr(request.state, "request_id", "") or uuid.uuid4().hex
     status = error.status if is_flat else getattr(error, "operator_status", error.status)
+    if error.operator_code == ValidationFailed.operator_code:
+        status = getattr(request.state, "invalid_status", status)
     body = flat(error, trace, now()) if is_flat else _nested(error, trace, now(), request)
-    return JSONResponse(body, status_code=status, headers=error.headers)
+    return _ErrorResponse(body, status_code=status, headers=error.headers)
 
 
 def reads_flat(request: Request) -> bool:
@@ -64,6 +83,8 @@ def reads_flat(request: Request) -> bool:
 
 def is_flat(scope: Scope) -> bool:
     """Return whether the address of a request declares flat errors."""
+    if OPERATOR_PATHS.match(scope["path"]):  # /api/agent/message also looks like /api/agent/{agent_id}
+        return False
     return "app" in scope and scope["app"].state.flat_errors.fullmatch(scope["path"]) is not None
 
 
@@ -88,16 +109,20 @@ def flat(error: NannyError, trace: str, at: datetime) -> dict[str, Any]:
 
 
 def _nested(error: NannyError, trace: str, at: datetime, request: Request) -> dict[str, Any]:
+    code, path = error.operator_code, request.scope["path"]
     return {
         "error": {
-            "code": error.operator_code,
+            "code": code if OPERATOR_PATHS.match(path) else GENERAL_CODES.get(code, code),
             "message": error.message,
             "severity": error.severity,
             "user_message": error.message,
             "timestamp": stamp(at),
             "trace_id": trace,
             "details": _plain(error.details),
-            "context": {"request_path": request.url.path, "user_agent": request.headers.get("user-agent", "")},
+            "context": {
+                "request_path": getattr(request.state, "sent_path", path),
+                "user_agent": request.headers.get("user-agent", ""),
+            },
         }
     }
 
@@ -188,4 +213,8 @@ async def _framework(request: Request, error: Exception) -> JSONResponse:
 async def _unexpected(request: Request, error: Exception) -> JSONResponse:
     # The one broad handler of this process: the trace goes to the log, never to the caller.
     log.error("unexpected error", path=request.url.path, exc_info=error)
-    return render(request, Internal())
+    answer = render(request, QueryFailed() if is_query_error(error) else Internal())
+    # This response does not pass the middleware that adds these headers to all others.
+    answer.headers.update({"X-API-Version": API_VERSION, "X-Request-ID": getattr(request.state, "request_id", "")})
+    answer.raw_headers += getattr(request.state, "headers", [])
+    return answer

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal, Protocol, cast
 
 from fastapi import Depends, Request, Response
 
+from nanny_ops.control.api import browser
 from nanny_ops.control.api.streams import Streams
 from nanny_ops.control.bus import Bus
 from nanny_ops.control.playbooks.catalogue import Catalogue
@@ -125,12 +126,29 @@ def called_by(request: Request, who: Principal | None) -> None:
 
 async def session(request: Request) -> tuple[Principal, Claims]:
     """Return who is asking, with their claims. Raises the errors of a bad Authorization header or token."""
+    return await _identify(request, request.method)
+
+
+async def token_of(request: Request) -> str:
+    """Return the token of the Authorization header or the session cookie. Raises Unauthorized, Forbidden (CSRF)."""
+    if known := getattr(request.state, "token", ""):  # from a ticket, or checked before
+        return known
+    header = request.headers.get("authorization")
+    if (header or "")[:6].lower() == "bearer" or not (cookie := browser.session_token(request)):
+        return bearer(header)
+    if request.method not in browser.SAFE_METHODS:
+        await browser.check_csrf(request)
+    request.state.token = cookie
+    return cookie
+
+
+async def _identify(request: Request, method: str) -> tuple[Principal, Claims]:
     state = state_of(request)
-    principal, claims = await state.sessions.resolve(bearer(request.headers.get("authorization")), state.clock())
+    principal, claims = await state.sessions.resolve(await token_of(request), state.clock())
     request.state.principal = principal
     called_by(request, principal)
     if isinstance(principal, Person):
-        principal.allow_method(request.method)
+        principal.allow_method(method)
         if named := request.headers.get(TEAM_HEADER):
             principal = request.state.principal = principal.within(named)
     return principal, claims
@@ -154,7 +172,16 @@ async def principal(request: Request) -> Principal:
 
 async def person(request: Request) -> Person:
     """Return the person who is asking. Raises Forbidden for an agent."""
-    who = await principal(request)
+    return only_person(await principal(request))
+
+
+async def reader(request: Request) -> Person:
+    """Return the person who is asking, for a request that needs only the scope ``read`` whatever its method."""
+    return only_person((await _identify(request, "GET"))[0])
+
+
+def only_person(who: Principal) -> Person:
+    """Return a principal that is a person. Raises Forbidden for an agent."""
     if not isinstance(who, Person):
         raise Forbidden("This needs a person's token; the given token belongs to an agent.")
     return who
@@ -171,7 +198,7 @@ async def host_agent(request: Request) -> HostAgent:
 async def is_still(request: Request, who: Person) -> bool:
     """Return whether the token of a request that goes on is good, and gives the same person the same rights."""
     try:
-        return await person(request) == who
+        return await reader(request) == who
     except NannyError:
         return False
 

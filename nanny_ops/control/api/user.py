@@ -6,12 +6,27 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Form, Request
 from pydantic import BaseModel, Field
 
-from nanny_ops.control.api.limit import admit
-from nanny_ops.control.api.state import AsPerson, AsSession, Control, Peer, called_by
+from nanny_ops.control.api import browser
+from nanny_ops.control.api.access import count_request
+from nanny_ops.control.api.limit import add_quota_headers, admit
+from nanny_ops.control.api.state import (
+    AsPerson,
+    AsSession,
+    Control,
+    Peer,
+    called_by,
+    peer_of,
+    reader,
+    session,
+    state_of,
+    token_of,
+)
 from nanny_ops.control.services import session as sessions
+from nanny_ops.control.services import ticket as tickets
 from nanny_ops.control.services import token as tokens
 from nanny_ops.control.services import user as service
-from nanny_ops.control.services.limit import LOGIN
+from nanny_ops.control.services.keyring import SESSION_IDLE
+from nanny_ops.control.services.limit import LOGIN, per_minute
 from nanny_ops.control.store import user as users
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.user import CurrentUser, LoginAnswer, SessionTokens
@@ -30,6 +45,13 @@ class SessionRenewal(BaseModel):
     """The refresh token of a session."""
 
     refresh_token: str = Field(min_length=1, max_length=2048)
+
+
+class Ticket(BaseModel):
+    """A ticket, and the seconds in which it must be used."""
+
+    ticket: str
+    expires_in: int
 
 
 @router.post(
@@ -75,8 +97,10 @@ async def refresh_session(body: SessionRenewal, control: Control) -> dict[str, A
 
 @router.get("/auth/me", response_model=CurrentUser)
 @router.get("/users/me", response_model=CurrentUser, operation_id="get_me")
-async def get_current_user(person: AsPerson, control: Control) -> dict[str, Any]:
-    """Show your own account."""
+async def get_current_user(request: Request, person: AsPerson, control: Control) -> dict[str, Any]:
+    """Show your own account, and in the headers your general rate limit; this request does not count."""
+    limit = per_minute(control.settings.rate_limit_requests)
+    add_quota_headers(request.scope, control.limits.peek(limit, "general", person.id))
     user = await control.database.read(lambda tx: users.get(tx, person.id))
     assert user is not None  # noqa: S101  the session has just found it
     teams = [
@@ -86,15 +110,48 @@ async def get_current_user(person: AsPerson, control: Control) -> dict[str, Any]
 
 
 @router.post("/auth/logout", response_model=Accepted)
-async def logout(session: AsSession, control: Control) -> dict[str, Any]:
+async def logout(request: Request, current: AsSession, control: Control) -> dict[str, Any]:
     """Revoke the token of this request."""
-    who, claims = session
+    who, claims = current
     if who.token_id:
         await control.database.write(lambda tx: tokens.sign_out(tx, who.token_id, control.clock()))
     else:
         await control.database.write(lambda tx: service.sign_out(tx, claims, control.clock()))
     control.sessions.forget(who.id)
+    control.bus.wake()  # open sockets check their tokens
+    if browser.session_token(request) == await token_of(request):
+        browser.set_cookie(request, browser.host_cookie(request), "", 0)
     return {"message": "Successfully logged out", "success": True}
+
+
+@router.post("/auth/ticket")
+async def create_ticket(request: Request, control: Control) -> Ticket:
+    """Create a ticket that opens one chat stream or WebSocket as ``?ticket=``, so that no token is in a URL."""
+    who = await reader(request)
+    count_request(request, who.id)
+    ticket = tickets.issue(control.sessions.keyring, who.id, await token_of(request), control.clock())
+    return Ticket(ticket=ticket, expires_in=tickets.LIFETIME)
+
+
+async def sign_in_browser(request: Request, email: str, password: str) -> None:
+    """Check a password and add the session cookie to the response. Raises LoginFailed, RateLimited, Forbidden."""
+    browser.check_origin(request)
+    control = state_of(request)
+    began = control.clock()
+    user = await _authenticate(request, control, peer_of(request), email.strip(), password)
+    set_session_cookie(request, user.id, began)
+
+
+async def sign_out_browser(request: Request) -> None:
+    """Revoke the session of a request and delete its cookie."""
+    await logout(request, await session(request), state_of(request))
+
+
+def set_session_cookie(request: Request, user_id: str, began: datetime, session_id: str = "") -> None:
+    """Add the cookie of a session to the response; it is valid for 14 days."""
+    seconds = int(SESSION_IDLE.total_seconds())
+    token = state_of(request).sessions.keyring.access_token(user_id, "user", began, session_id, seconds)
+    browser.set_cookie(request, browser.host_cookie(request), token, seconds)
 
 
 def _session(control: Control, user: users.User, began: datetime) -> dict[str, Any]:

@@ -2,8 +2,10 @@
 
 import hashlib
 import hmac
+import json
 import os
 import secrets
+from base64 import urlsafe_b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -11,6 +13,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 import jwt
+from cryptography.fernet import Fernet, InvalidToken
 
 from nanny_ops.errors import InvalidGrant, SettingsError, TokenExpired, TokenInvalid
 from nanny_ops.protocol.enrollment import ACCESS_TOKEN_LIFETIME
@@ -62,18 +65,21 @@ class Keyring:
         self._access = _derive(secret, b"access token")
         self._refresh = _derive(secret, b"refresh token")
         self._session = _derive(secret, b"session token")
+        self._cipher = _derive(secret, b"encryption")
         #: Signs the head of the audit log.
         self.seal = _derive(secret, b"audit head")
         self.key_id = _derive(secret, b"key id").hex()[:12]
 
-    def access_token(self, subject: str, audience: Audience, now: datetime, jti: str = "") -> str:
-        """Sign an access token that is valid for an hour; ``jti`` is random by default."""
+    def access_token(
+        self, subject: str, audience: Audience, now: datetime, jti: str = "", lifetime: int = ACCESS_TOKEN_LIFETIME
+    ) -> str:
+        """Sign an access token that is valid for ``lifetime`` seconds; ``jti`` is random by default."""
         claims = {
             "iss": ISSUER,
             "sub": subject,
             "aud": audience,
             "iat": now.timestamp(),  # finer than a second, as a new password revokes tokens that were issued before it
-            "exp": now + timedelta(seconds=ACCESS_TOKEN_LIFETIME),
+            "exp": now + timedelta(seconds=lifetime),
             "jti": jti or secrets.token_hex(12),
         }
         return jwt.encode(claims, self._access, algorithm="HS256", headers={"kid": self.key_id})
@@ -122,6 +128,22 @@ class Keyring:
     def is_genuine(self, token: str, claims: RefreshClaims, salt: str) -> bool:
         """Check whether this keyring issued the token."""
         return hmac.compare_digest(token.encode(), self.refresh_token(claims.family, claims.generation, salt).encode())
+
+    def encrypt(self, purpose: str, content: dict[str, Any], now: datetime) -> str:
+        """Return content as a text for URLs and cookies that its holder can neither read nor change."""
+        text = self._fernet(purpose).encrypt_at_time(json.dumps(content).encode(), int(now.timestamp()))
+        return text.decode().rstrip("=")
+
+    def decrypt(self, purpose: str, text: str, now: datetime, lifetime: int) -> dict[str, Any] | None:
+        """Return the content; None if it is forged, has another purpose or is older than ``lifetime`` seconds."""
+        try:
+            plain = self._fernet(purpose).decrypt_at_time(text + "=" * (-len(text) % 4), lifetime, int(now.timestamp()))
+        except (InvalidToken, ValueError):
+            return None
+        return dict(json.loads(plain))
+
+    def _fernet(self, purpose: str) -> Fernet:
+        return Fernet(urlsafe_b64encode(_derive(self._cipher, purpose.encode())))
 
     def _mac(self, family: str, generation: int, salt: str) -> str:
         return hmac.new(self._refresh, f"{family}|{generation}|{salt}".encode(), hashlib.sha256).hexdigest()

@@ -16,6 +16,9 @@ from nanny_ops.control.services.rate_counter import RateCounter
 
 #: Attempts to sign in, per address and per account.
 LOGIN = RateLimitItemPerMinute(5)
+#: Runs that a person starts over HTTP; WebSocket messages of a person, and refused ones before a socket is closed.
+EXECUTION = RateLimitItemPerMinute(10)
+SOCKET_MESSAGES, SOCKET_EXCESS = RateLimitItemPerMinute(30), RateLimitItemPerMinute(10)
 #: New device codes per address, so that an attacker cannot fill the table or guess user codes.
 DEVICE_START = RateLimitItemPerMinute(30)
 DEVICE_DECIDE = RateLimitItemPerMinute(20)
@@ -85,6 +88,13 @@ class Limits:
         wait = 0.0 if passes else max(1.0, stats.reset_time - time.time())
         return Quota(limit.amount, stats.remaining, stats.reset_time, wait)
 
+    def peek(self, limit: RateLimitItem, *key: str) -> Quota | None:
+        """Return the state of such a limit without counting a request."""
+        if not self._enabled:
+            return None
+        stats = self._limiter.get_window_stats(limit, *key)
+        return Quota(limit.amount, stats.remaining, stats.reset_time)
+
     def reading(self, agent_id: str, at: float, now: float) -> Quota | None:
         """Count a host's reading of the time ``at``; old readings have a separate limit."""
         if not self._enabled:
@@ -124,6 +134,11 @@ class Limits:
             return Quota(BURST, 0, used, wait)
         self._fresh.add(agent_id, min(used, now), now)
         return Quota(BURST, int((now - used) / STEP + ROUNDING), used + SPAN)
+
+
+def per_minute(requests: int) -> RateLimitItem:
+    """Return the limit for a number from the settings."""
+    return RateLimitItemPerMinute(requests)
 
 
 def _counted(tally: RateCounter, limit: int, key: str, now: float) -> Quota:

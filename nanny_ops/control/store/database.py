@@ -35,7 +35,7 @@ from sqlalchemy.exc import DataError, DBAPIError, InterfaceError, OperationalErr
 
 from nanny_ops.control.store.audit_actor import CALLER, SYSTEM, Caller
 from nanny_ops.control.store.transaction import Tx as Tx
-from nanny_ops.errors import BadRequest, Unavailable
+from nanny_ops.errors import BadRequest, DatabaseUnreachable, Unavailable
 
 T = TypeVar("T")
 log = structlog.get_logger()
@@ -137,7 +137,7 @@ class Database:
                 return run(Tx(connection, seal=self.seal, only_reads=True))
         except (OperationalError, InterfaceError) as error:
             log.error("database cannot be read", reason=str(error.orig))
-            raise Unavailable("The database cannot be reached.") from error
+            raise DatabaseUnreachable from error
         except (StatementError, UnicodeError, OverflowError) as error:
             if not _is_unstorable(error):
                 raise
@@ -302,7 +302,12 @@ def _translate(error: BaseException) -> BaseException:
     if not isinstance(error, OperationalError | InterfaceError | OSError):
         return error
     log.error("database cannot be written", reason=str(getattr(error, "orig", error)))
-    return Unavailable("The database cannot be written.")
+    return DatabaseUnreachable("The database cannot be written.")
+
+
+def is_query_error(error: BaseException) -> bool:
+    """Return whether the database has refused a statement."""
+    return isinstance(error, DBAPIError)
 
 
 def _is_unstorable(error: BaseException) -> bool:

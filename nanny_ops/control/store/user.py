@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, and_, bindparam, delete, exists, func, insert, select, true, update
+from sqlalchemy.dialects import postgresql, sqlite
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships, revoked_tokens, users
@@ -75,11 +76,11 @@ def remove(tx: Tx, user_id: str) -> None:
     tx.connection.execute(delete(users).where(users.c.id == user_id))
 
 
-def revoke_token(tx: Tx, jti: str, expires_at: int) -> None:
-    """Store that an access token is revoked."""
-    known = select(revoked_tokens.c.jti).where(revoked_tokens.c.jti == jti)
-    if tx.connection.execute(known).first() is None:
-        tx.connection.execute(insert(revoked_tokens).values(jti=jti, expires_at=expires_at))
+def revoke_token(tx: Tx, jti: str, expires_at: int) -> bool:
+    """Store that an access token or a ticket is revoked; return False if it already was."""
+    statement = (sqlite if tx.connection.dialect.name == "sqlite" else postgresql).insert(revoked_tokens)
+    added = statement.values(jti=jti, expires_at=expires_at).on_conflict_do_nothing().returning(revoked_tokens.c.jti)
+    return tx.connection.execute(added).first() is not None
 
 
 def is_revoked(tx: Tx, jti: str) -> bool:

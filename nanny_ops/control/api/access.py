@@ -1,0 +1,82 @@
+"""Dependencies of the chat and operator APIs: who is asking, within which rate limit."""
+
+from typing import Annotated
+
+from fastapi import Depends, Query, Request
+
+from nanny_ops.control.api import browser
+from nanny_ops.control.api.address import VERSION_PREFIX
+from nanny_ops.control.api.limit import admit
+from nanny_ops.control.api.state import peer_of, person, reader, state_of
+from nanny_ops.control.services import ticket as tickets
+from nanny_ops.control.services.limit import EXECUTION, per_minute
+from nanny_ops.control.services.principal import Person
+from nanny_ops.errors import TokenInvalid
+
+STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
+
+
+def count_request(request: Request, caller: str) -> None:
+    """Count a request against the general limit of a person or an address. Raises RateLimited."""
+    control = state_of(request)
+    admit(request.scope, control.limits.hit(per_minute(control.settings.rate_limit_requests), "general", caller))
+
+
+async def _anybody(request: Request) -> None:
+    count_request(request, peer_of(request))
+
+
+async def _user(request: Request) -> Person:
+    who = await person(request)
+    count_request(request, who.id)
+    return who
+
+
+async def _asker(request: Request) -> Person:
+    who = await reader(request)
+    admit(request.scope, state_of(request).limits.hit(EXECUTION, "execution", who.id))
+    return who
+
+
+async def _listener(
+    request: Request,
+    ticket: Annotated[str, Query(max_length=2048, description="From POST /api/auth/ticket, instead of a token")] = "",
+) -> Person:
+    control, cookie = state_of(request), request.cookies.get(STREAM_COOKIE, "")
+    if ticket:
+        request.state.token = await _redeem(request, ticket, cookie)
+    elif cookie and "authorization" not in request.headers and not browser.session_token(request):
+        request.state.token = tickets.read_cookie(control.sessions.keyring, cookie, control.clock())
+    return await _user(request)
+
+
+async def _redeem(request: Request, ticket: str, cookie: str) -> str:
+    """Return a ticket's token. An EventSource reconnects with its used ticket, so the first response sets a cookie."""
+    control = state_of(request)
+    keyring, now = control.sessions.keyring, control.clock()
+    try:
+        token = await tickets.redeem(control.database, keyring, ticket, now)
+    except TokenInvalid:
+        if not cookie:
+            raise
+        return tickets.read_cookie(keyring, cookie, now, ticket)
+    path = VERSION_PREFIX + STREAM_PATH if request.state.sent_path.startswith(VERSION_PREFIX) else STREAM_PATH
+    value = tickets.make_cookie(keyring, ticket, now)
+    browser.set_cookie(request, STREAM_COOKIE, value, tickets.COOKIE_LIFETIME, path, "Strict")
+    return token
+
+
+async def _invalid_is_400(request: Request) -> None:
+    request.state.invalid_status = 400
+
+
+#: A person within the general limit.
+AsUser = Annotated[Person, Depends(_user)]
+#: A person who starts a run. A token needs only the scope ``read``, since a run changes nothing without an approval.
+AsAsker = Annotated[Person, Depends(_asker)]
+#: A person at an event stream, which a browser opens with a ticket or a cookie.
+AsListener = Annotated[Person, Depends(_listener)]
+#: For ``dependencies``: the general limit by address, on a route without sign-in.
+LIMITED_BY_ADDRESS = Depends(_anybody)
+#: For ``dependencies``: VALIDATION_ERROR has status 400 instead of 422.
+INVALID_IS_400 = Depends(_invalid_is_400)
