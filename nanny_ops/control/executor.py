@@ -1,0 +1,178 @@
+"""Runs jobs: claims them, renews their leases, and takes over those of a control plane that has died.
+
+The event log wakes it; without open jobs it does nothing. A job may be started more than once, and continues from what
+it has stored.
+"""
+
+import asyncio
+import contextlib
+import secrets
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from importlib import import_module
+from typing import Any
+
+import structlog
+
+from nanny_ops.control.bus import Bus
+from nanny_ops.control.services import job as service
+from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services.job import FLEET, Job
+from nanny_ops.control.services.process_metrics import ProcessMetrics
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import job as store
+from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.store.job import OpenJob
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import Fenced, NannyError, RunFailed, Unavailable
+from nanny_ops.protocol.clock import micros, now
+
+log = structlog.get_logger()
+#: Seconds that a lease lasts, and between two renewals.
+LEASE, RENEW = 15, 3
+#: Seconds between two reads at least: every event of the fleet wakes the executor.
+APART = 0.02
+#: Starts of one job at most: it may be the job that kills the process.
+STARTS = 10
+
+
+@dataclass(frozen=True)
+class Performer:
+    """The module with ``async def perform(job) -> dict`` of a kind, and how many such jobs a process runs at once."""
+
+    module: str
+    parallel: int
+
+
+JOBS: dict[str, Performer] = {
+    "run": Performer("nanny_ops.control.assistant.run", 16),
+}
+
+
+@dataclass
+class Executor:
+    """The jobs of one process."""
+
+    database: Database
+    settings: Settings
+    bus: Bus
+    counts: ProcessMetrics
+    clock: Callable[[], datetime] = now
+    models: Any = None
+    performers: Mapping[str, Performer] = field(default_factory=lambda: JOBS)
+    _holder: str = field(default_factory=lambda: secrets.token_hex(16))
+    _tasks: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
+    #: Jobs that are writing their end, which must not be taken for a cancellation.
+    _ending: set[str] = field(default_factory=set)
+    _more: asyncio.Event = field(default_factory=asyncio.Event)
+    _loop: "asyncio.Task[None] | None" = None
+    _started_at: int = 0
+
+    def start(self) -> None:
+        """Begin, once the store is ready."""
+        self._started_at = micros(self.clock())
+        self._loop = asyncio.create_task(self._run_forever())
+
+    async def stop(self) -> None:
+        """Interrupt all jobs and release them, so that another control plane continues at once."""
+        held = list(self._tasks)
+        tasks = [*self._tasks.values(), *([self._loop] if self._loop else [])]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+        def release(tx: Tx) -> None:
+            store.change_claimed(tx, self._holder, held, claim=None)
+            events.notify_others(tx)
+
+        if held:
+            with contextlib.suppress(Unavailable):  # the leases lapse instead
+                await self.database.write(release)
+
+    async def step(self) -> bool:
+        """Interrupt, renew and start what is due; return whether any job is open."""
+        found = await self.database.read(lambda tx: store.list_open(tx, self.performers))
+        held = {job.id: job for job in found if job.claim == self._holder and job.id in self._tasks}
+        for lost in self._tasks.keys() - held.keys() - self._ending:
+            if not self._tasks[lost].cancelling():
+                self._tasks[lost].cancel()
+        at = micros(self.clock())
+        if any(abs(at - job.updated_at) >= RENEW * 1_000_000 for job in held.values()):
+            await self.database.write(lambda tx: store.change_claimed(tx, self._holder, held, updated_at=at))
+        for job in self._choose(found, at):
+            claim = partial(service.claim, seen=job, holder=self._holder, now=self.clock())
+            if (order := await self.database.write(claim, durable=False)) is not None:
+                task = self._tasks[order.id] = asyncio.create_task(self._run(order), name=order.id)
+                task.add_done_callback(self._forget)
+        return bool(found)
+
+    def _choose(self, found: Sequence[OpenJob], at: int) -> list[OpenJob]:
+        running = Counter(job.kind for job in found if job.id in self._tasks)
+        chosen, targets = [], set()
+        for job in found:
+            is_first = job.target == FLEET or job.target not in targets
+            targets.add(job.target)
+            if is_first and self._is_free(job, at) and running[job.kind] < self.performers[job.kind].parallel:
+                running[job.kind] += 1
+                chosen.append(job)
+        return chosen
+
+    def _is_free(self, job: OpenJob, at: int) -> bool:
+        if job.id in self._tasks:
+            return False
+        # SQLite serves one control plane, so a lease from before this start is that of a dead process.
+        orphaned = self.database.sqlite and job.updated_at < self._started_at
+        return job.claim is None or orphaned or at - job.updated_at >= LEASE * 1_000_000
+
+    async def _run_forever(self) -> None:
+        stop = self.bus.listen(self._more.set)
+        try:
+            while True:
+                self._more.clear()
+                busy = True
+                try:
+                    busy = await self.step()
+                except Unavailable as error:
+                    log.warning("jobs not read", reason=error.message)
+                except Exception as error:  # without this task no job would start again
+                    log.error("jobs not read", exc_info=error)
+                await asyncio.sleep(APART)
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(RENEW if busy else None):
+                        await self._more.wait()
+        finally:
+            stop()
+
+    async def _run(self, order: Operation) -> None:
+        result = await self._perform(order)
+        self._ending.add(order.id)
+        ended = await self.database.write(lambda tx: service.finish(tx, order, result, self.clock()))
+        operations.count_end(self.counts, ended)
+
+    async def _perform(self, order: Operation) -> dict[str, Any] | NannyError:
+        if order.lease_token > STARTS:
+            return RunFailed(f"It was interrupted {STARTS} times; see the control plane's log.", reason="restart")
+        name = self.performers[order.kind].module
+        try:
+            module = import_module(name)
+            job = Job(order, self.database, self.settings, self.clock, self.models)
+            result: dict[str, Any] = await module.perform(job)
+        except NannyError as error:
+            if type(error) is Unavailable:  # the database is away; the job continues when its lease has lapsed
+                raise
+            return error
+        except Exception as error:  # a defect fails one job, with a trace in the log only
+            log.error("job failed", id=order.id, exc_info=error)
+            return RunFailed(f"An internal error occurred; search the control plane's log for {order.id}.")
+        return result
+
+    def _forget(self, task: "asyncio.Task[None]") -> None:
+        del self._tasks[task.get_name()]
+        self._ending.discard(task.get_name())
+        self._more.set()
+        if not task.cancelled() and (error := task.exception()) and not isinstance(error, Fenced):
+            log.error("job interrupted", id=task.get_name(), exc_info=error)
