@@ -20,6 +20,7 @@ from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import Streams
 from nanny_ops.control.bus import Bus
 from nanny_ops.control.driver import Driver
+from nanny_ops.control.executor import Executor
 from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
@@ -100,6 +101,7 @@ def create_app(settings: Settings) -> FastAPI:
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
     driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
+    executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock())
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
@@ -108,6 +110,7 @@ def create_app(settings: Settings) -> FastAPI:
             scheduler.Ticker(state.database, state.settings, state.counts), state.investigator.expire_overdue
         )
         opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else ticker.start())
+        opening.add_done_callback(lambda _task: executor.start() if state.phase == "ready" else None)
         opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else driver.start())
         try:
             yield
@@ -119,6 +122,7 @@ def create_app(settings: Settings) -> FastAPI:
             await asyncio.gather(opening, return_exceptions=True)
             await driver.stop()
             await runner.stop()
+            await executor.stop()
             await state.investigator.stop()
             await state.streams.stop()
             await asyncio.to_thread(state.database.close)

@@ -14,7 +14,6 @@ from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import patch_batch as store
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.event import PIECE, OrderEvent
-from nanny_ops.control.store.investigation import TOKENS, TRANSCRIPT
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.output import STREAMS, Outputs, Stream, read_text
 from nanny_ops.errors import Forbidden, NotFound
@@ -101,7 +100,7 @@ class Reader:
             if page.readable:
                 async for message in self._output(page.orders[event.order_id], event.type, event):
                     yield message
-        elif event.type not in {TRANSCRIPT, TOKENS}:
+        elif event.type in {STATUS, STEP, "playbook"}:  # transcripts and conversations have readers of their own
             name, record = to_record(event, page.orders.get(event.order_id))
             yield Message(event.seq, name, record)
 
