@@ -25,7 +25,7 @@ from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folders
-from nanny_ops.control.services import script, signature
+from nanny_ops.control.services import runtime_setting, script, signature
 from nanny_ops.control.services.investigation_action import Approvals
 from nanny_ops.control.services.investigation_model import ModelAdvisor
 from nanny_ops.control.services.investigation_planner import Planner
@@ -153,6 +153,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
         await asyncio.to_thread(prepare, state.database)
         await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
         state.database.start()
+        await runtime_setting.refresh(state.database, state.settings)
         state.bus.listen(state.sessions.doubt)
         await state.streams.start()
         runner.start()

@@ -18,6 +18,7 @@ from nanny_ops.control.services import (
     relocation,
     retention,
     rollup,
+    runtime_setting,
     scheduled_scan,
 )
 from nanny_ops.control.services import investigation_trigger as triggers
@@ -63,6 +64,8 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker),)
+    if not ticker.database.sqlite:  # another control plane may have changed them
+        sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
     for sweep in sweeps:
         scheduler.add_job(_guarded(sweep), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     for tick in (_note_silence, _roll_up, _survey, _remove_snapshots, _investigate_scheduled):

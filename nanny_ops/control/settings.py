@@ -113,6 +113,9 @@ class Settings(BaseModel):
     )
     oidc_client_id: str = Field("", description="Client ID at that provider; if empty, single sign-on is off.")
     oidc_client_secret: SecretStr = Field(SecretStr(""), description="Client secret at that provider.")
+    oidc_trust_email: bool = Field(
+        False, description="Accept e-mail addresses that the provider does not mark as verified."
+    )
     oidc_signup_domains: str = Field(
         "", description="E-mail domains, separated by commas, whose users become viewers at their first sign-in."
     )

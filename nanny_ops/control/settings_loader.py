@@ -21,6 +21,7 @@ CREDENTIALS = {
     "nanny-ops.database-url": "database_url",
     "nanny-ops.secret-key": "secret_key",
     "nanny-ops.llm-api-key": "llm_api_key",
+    "nanny-ops.oidc-client-secret": "oidc_client_secret",
 }
 
 

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from starlette.requests import HTTPConnection, Request
 
-from nanny_ops.control.settings import Settings, origin_of
+from nanny_ops.control.settings import Settings, is_loopback, origin_of
 from nanny_ops.errors import Forbidden
 
 CSRF_FIELD, CSRF_HEADER = "csrf", "X-CSRF-Token"
@@ -77,7 +77,18 @@ def is_own_origin(request: HTTPConnection, origin: str) -> bool:
 
 def host_of(url: str) -> str:
     """Return the host of an HTTP URL, or an empty text."""
-    return urlsplit(origin_of(url)).hostname or ""
+    try:
+        return urlsplit(origin_of(url)).hostname or ""
+    except ValueError:  # brackets around what is no IPv6 address
+        return ""
+
+
+def is_local(request: HTTPConnection) -> bool:
+    """Return whether a request comes from this machine, and neither through a proxy nor by DNS rebinding."""
+    if _settings(request).behind_proxy or "x-forwarded-for" in request.headers or "forwarded" in request.headers:
+        return False
+    host = host_of(f"http://{request.headers.get('host', '')}")
+    return request.client is not None and is_loopback(request.client.host) and is_loopback(host)
 
 
 def local_path(target: str, default: str = HOME_PAGE) -> str:

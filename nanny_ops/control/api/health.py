@@ -1,17 +1,16 @@
 """Whether the control plane lives, is ready, and what it counts."""
 
-import asyncio
 from typing import Any
 
-from fastapi import APIRouter, Response
+from fastapi import APIRouter, Request, Response
 from fastapi.responses import JSONResponse
 from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from pydantic import BaseModel
 
 from nanny_ops import __version__
-from nanny_ops.control.api.state import Control, State
-from nanny_ops.control.store import database
-from nanny_ops.errors import NannyError
+from nanny_ops.control.api import browser
+from nanny_ops.control.api.state import Control, State, person
+from nanny_ops.control.services.dependency import Checker, DependencyReport, check_database
 from nanny_ops.protocol.clock import stamp
 
 
@@ -23,6 +22,12 @@ class Health(BaseModel):
     version: str
 
 
+class Liveness(BaseModel):
+    """``status`` is ok."""
+
+    status: str
+
+
 class Readiness(BaseModel):
     """Whether everything that is required answers, and each check with its result."""
 
@@ -31,8 +36,6 @@ class Readiness(BaseModel):
 
 
 router = APIRouter(tags=["health"])
-#: Seconds one check may take.
-PATIENCE = 2.0
 RETRY = {"Retry-After": "5"}
 
 
@@ -58,11 +61,27 @@ async def get_readiness(control: Control) -> JSONResponse:
     checks: dict[str, Any] = {
         "database": await _database(control),
         "event_log": "following" if control.phase == "ready" else control.phase,
+        "migrations": "pending" if control.phase in {"starting", "failed"} else "applied",
         "redis": "not_configured",
         "clickhouse": "not_configured",
     }
     fine = control.phase == "ready" and checks["database"] == "connected"
     return JSONResponse({"ready": fine, "checks": checks}, 200 if fine else 503, headers=None if fine else RETRY)
+
+
+@router.get("/api/health")
+async def get_chat_health() -> Liveness:
+    """Return that the chat API is served; no sign-in."""
+    return Liveness(status="ok")
+
+
+@router.get("/health/dependencies")
+async def get_dependencies(request: Request, control: Control) -> DependencyReport:
+    """Ask the database, the models and the identity provider. Needs a token, except on loopback without a proxy."""
+    who = None if browser.is_local(request) and "authorization" not in request.headers else await person(request)
+    checker = getattr(request.app.state, "checker", None) or Checker(control.database, control.settings)
+    request.app.state.checker = checker
+    return await checker.report(who, control.clock())
 
 
 @router.get(
@@ -75,9 +94,4 @@ async def export_process_metrics(control: Control) -> Response:
 
 
 async def _database(control: State) -> str:
-    try:
-        async with asyncio.timeout(PATIENCE):
-            await control.database.read(database.ping)
-    except (NannyError, TimeoutError, OSError):
-        return "unreachable"
-    return "connected"
+    return "connected" if (await check_database(control.database)).status == "healthy" else "unreachable"

@@ -16,7 +16,6 @@ SIGN_IN = frozenset(
         "/api/auth/login",
         "/api/auth/token",
         "/api/auth/refresh",
-        "/api/auth/callback",
         "/api/auth/dev_login",
     }
 )

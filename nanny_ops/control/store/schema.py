@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from sqlalchemy import Connection, inspect, text
 
+from nanny_ops.control.store.account_tables import identities
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.patch_tables import patch_batches
 from nanny_ops.control.store.play_report_tables import play_reports
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 MIGRATIONS = Path(__file__).parent / "migrations"
 #: Of all tables: whoever imports the modules of tables has all of them.
-METADATA, *_ = clusters.metadata, patch_batches, play_reports, rollouts
+METADATA, *_ = clusters.metadata, identities, patch_batches, play_reports, rollouts
 #: PostgreSQL advisory lock that lets one process migrate while others wait.
 MIGRATION_LOCK = 6_102_024
 

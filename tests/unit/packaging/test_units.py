@@ -61,7 +61,7 @@ def test_the_parts_know_each_other() -> None:
 
 def test_the_control_planes_units_hand_over_the_credentials_that_its_settings_know() -> None:
     admin = (ROOT / "packaging/control/nanny-ops-admin").read_text()
-    for_store = set(CREDENTIALS) - {"nanny-ops.llm-api-key"}  # only the server contacts a model
+    for_store = set(CREDENTIALS) - {"nanny-ops.llm-api-key", "nanny-ops.oidc-client-secret"}  # for the server only
     for unit, expected in (("nanny-ops.service", set(CREDENTIALS)), ("nanny-ops-backup.service", for_store)):
         text = (CONTROL / unit).read_text()
         assert set(re.findall(r"(?m)^LoadCredential=(.+)$", text)) == expected

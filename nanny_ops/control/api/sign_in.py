@@ -1,0 +1,154 @@
+"""Sign-in without a password: single sign-on by OpenID Connect, and the development login."""
+
+import hmac
+from dataclasses import asdict
+from typing import Annotated, Any
+from urllib.parse import urlencode
+
+from fastapi import APIRouter, Depends, Query, Request
+from fastapi.responses import RedirectResponse
+from pydantic import BaseModel, Field
+
+from nanny_ops.control.api import browser
+from nanny_ops.control.api.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.api.limit import admit
+from nanny_ops.control.api.state import Control, Peer, called_by, state_of
+from nanny_ops.control.api.user import set_session_cookie
+from nanny_ops.control.services import identity as identities
+from nanny_ops.control.services import session as sessions
+from nanny_ops.control.services.limit import LOGIN
+from nanny_ops.control.settings import is_loopback, origin_of
+from nanny_ops.errors import BadRequest, Forbidden, ValidationFailed
+from nanny_ops.protocol.user import SessionTokens
+
+router = APIRouter(prefix="/api/auth", tags=["people"])
+#: The cookie that holds a sign-in while the browser is at the provider, and the seconds that this may take.
+ATTEMPT, ATTEMPT_LIFETIME = "nanny_sign_in", 600
+Parameter = Annotated[str, Query(max_length=4096)]
+
+
+class AuthEndpoints(BaseModel):
+    """Paths for signing in and out."""
+
+    login: str = "/api/auth/login"
+    logout: str = "/api/auth/logout"
+    callback: str = "/api/auth/callback"
+    token: str = "/api/auth/token"  # noqa: S105  a path
+    user: str = "/api/users/me"
+    dev_login: str = "/api/auth/dev_login"
+
+
+class AuthConfig(BaseModel):
+    """How to sign in; ``google_client_id`` is the client ID at any provider, and empty without single sign-on."""
+
+    development_mode: bool
+    google_client_id: str
+    endpoints: AuthEndpoints
+    authorized_javascript_origins: list[str]
+    authorized_redirect_uris: list[str]
+
+
+class DeveloperLogin(BaseModel):
+    """The account to sign in as."""
+
+    email: str = Field(min_length=3, max_length=255, examples=["dev@example.com"])
+
+
+async def _count_attempt(request: Request, control: Control, peer: Peer) -> None:
+    admit(request.scope, control.limits.hit(LOGIN, "login-address", peer))
+    called_by(request, None)
+
+
+async def _only_in_development(request: Request, control: Control) -> None:
+    settings = control.settings
+    if settings.environment != "development" or not is_loopback(settings.host) or not browser.is_local(request):
+        raise Forbidden("This needs environment = development, and a control plane on loopback without a proxy.")
+
+
+@router.get("/config", dependencies=[LIMITED_BY_ADDRESS], responses={429: {"description": "Too often"}})
+async def get_auth_config(request: Request, control: Control) -> AuthConfig:
+    """Return how to sign in; a browser starts single sign-on with GET on ``endpoints.login``."""
+    return AuthConfig(
+        development_mode=control.settings.environment == "development",
+        google_client_id=control.settings.oidc_client_id,
+        endpoints=AuthEndpoints(),
+        authorized_javascript_origins=control.settings.origins,
+        authorized_redirect_uris=[_redirect_uri(request)],
+    )
+
+
+@router.post(
+    "/dev_login",
+    response_model=SessionTokens,
+    dependencies=[Depends(_count_attempt), Depends(_only_in_development)],
+    responses={403: {"description": "Not in development, or not on loopback"}},
+)
+async def login_as_developer(body: DeveloperLogin, control: Control) -> dict[str, Any]:
+    """Sign in without a password, in development only; an unknown address becomes an operator."""
+    user = await control.database.write(lambda tx: identities.sign_in_developer(tx, body.email, control.clock()))
+    return sessions.begin(control.sessions.keyring, user.id, control.clock())
+
+
+# Browsers navigate to the next two; a client that is generated from the OpenAPI document has no use for them.
+@router.get("/login", include_in_schema=False, dependencies=[LIMITED_BY_ADDRESS])
+async def start_single_sign_on(
+    request: Request, control: Control, target: Annotated[str, Query(alias="next", max_length=2000)] = ""
+) -> RedirectResponse:
+    """Redirect to the provider; ``next`` is a path of the console, or a URL of an authorized origin."""
+    from nanny_ops.control.services import oidc  # every enrolment loads this router, and needs no authlib
+
+    if browser.local_path(target, "") != target and origin_of(target) not in control.settings.origins:
+        raise ValidationFailed("next: give a path of this site, or a URL of an authorized origin.", field="next")
+    attempt = oidc.Attempt(_redirect_uri(request), target)
+    url = await oidc.authorization_url(control.settings, attempt)
+    cookie = control.sessions.keyring.encrypt(ATTEMPT, asdict(attempt), control.clock())
+    browser.set_cookie(request, browser.host_cookie(request, ATTEMPT), cookie, ATTEMPT_LIFETIME)
+    return RedirectResponse(url, 302)
+
+
+@router.get("/callback", include_in_schema=False, dependencies=[Depends(_count_attempt)])
+async def finish_single_sign_on(
+    request: Request, control: Control, code: Parameter = "", state: Parameter = "", error: Parameter = ""
+) -> RedirectResponse:
+    """Take the provider's answer, and redirect to ``next`` with a session or an error."""
+    from nanny_ops.control.services import oidc
+
+    now, cookie = control.clock(), browser.host_cookie(request, ATTEMPT)
+    kept = control.sessions.keyring.decrypt(ATTEMPT, request.cookies.get(cookie, ""), now, ATTEMPT_LIFETIME)
+    if error:  # nothing is granted, so it does not matter that some providers omit the state
+        return _refuse(kept["target"] if kept else "", "access_denied")
+    if kept is None or not code or not hmac.compare_digest(state.encode(), kept["state"].encode()):
+        raise BadRequest(
+            f"This sign-in has expired or began elsewhere; start again at {_site(request)}{browser.SIGN_IN_PAGE}."
+        )
+    browser.set_cookie(request, cookie, "", 0)
+    attempt = oidc.Attempt(**kept)
+    identity = await oidc.identify(control.settings, attempt, code, now)
+    user = await control.database.write(lambda tx: identities.sign_in(tx, control.settings, identity, now))
+    if isinstance(user, str):
+        return _refuse(attempt.target, user)
+    tokens = sessions.begin(control.sessions.keyring, user.id, now)
+    set_session_cookie(request, user.id, now, control.sessions.keyring.read_access(tokens["access_token"], now).jti)
+    if attempt.target.startswith("/"):  # the console needs only the cookie
+        return RedirectResponse(attempt.target, 302)
+    del tokens["refresh_token"]  # it would stay valid in the browser's history for weeks
+    return _with_fragment(attempt.target or browser.HOME_PAGE, tokens)
+
+
+def _refuse(target: str, code: str) -> RedirectResponse:
+    if origin_of(target):
+        return _with_fragment(target, {"error": code, "error_description": browser.SIGN_IN_ERRORS[code]})
+    return RedirectResponse(f"{browser.SIGN_IN_PAGE}?error={code}", 302)
+
+
+def _with_fragment(target: str, values: dict[str, Any]) -> RedirectResponse:
+    """Redirect with values in the fragment, which reaches no server's log."""
+    return RedirectResponse(f"{target.partition('#')[0]}#{urlencode(values)}", 302)
+
+
+def _site(request: Request) -> str:
+    return (state_of(request).settings.public_url or str(request.base_url)).rstrip("/")
+
+
+def _redirect_uri(request: Request) -> str:
+    return f"{_site(request)}/api/auth/callback"

@@ -1,0 +1,64 @@
+"""One request for a JSON object to a service that the settings name."""
+
+import asyncio
+import ssl
+from functools import cache
+from typing import Any
+
+import httpx
+import msgspec
+
+from nanny_ops.errors import ServiceFailed, ServiceTimeout
+
+#: Maximum size of a response in bytes, and default time limit in seconds.
+RESPONSE_CAP, TIMEOUT = 4 * 1024 * 1024, 10.0
+
+
+async def request(
+    name: str,
+    url: str,
+    *,
+    headers: dict[str, str] | None = None,
+    form: dict[str, str] | None = None,
+    seconds: float = TIMEOUT,
+) -> dict[str, Any]:
+    """GET a URL, or POST a form to it; ``name`` begins the messages.
+
+    Raises ServiceTimeout, and ServiceFailed with ``status`` and OAuth's ``error`` in its details if there was a
+    response. No message has the response's text, which may repeat a secret.
+    """
+    content = bytearray()
+    try:
+        async with (
+            httpx.AsyncClient(timeout=httpx.Timeout(None), verify=_system_trust()) as client,
+            asyncio.timeout(seconds),
+            client.stream("GET" if form is None else "POST", url, headers=headers, data=form) as response,
+        ):
+            async for chunk in response.aiter_bytes():
+                content += chunk
+                if len(content) > RESPONSE_CAP:
+                    raise ServiceFailed(f"{name} sent more than {RESPONSE_CAP} bytes.")
+    except TimeoutError:
+        raise ServiceTimeout(f"{name} did not answer within {seconds:g} s.") from None
+    except (httpx.HTTPError, httpx.InvalidURL, UnicodeError) as error:
+        raise ServiceFailed(f"{name} cannot be reached ({type(error).__name__}).") from None
+    body, status = _decode(content), response.status_code
+    if not response.is_success:
+        code = (body or {}).get("error")
+        known = code if isinstance(code, str) and code.isidentifier() else ""
+        raise ServiceFailed(f"{name} answered with status {status}.", status=status, error=known[:64])
+    if body is None:
+        raise ServiceFailed(f"{name} did not answer with a JSON object; check its URL.")
+    return body
+
+
+def _decode(content: bytearray) -> dict[str, Any] | None:
+    try:
+        return msgspec.json.decode(content, type=dict[str, Any])
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return None
+
+
+@cache
+def _system_trust() -> ssl.SSLContext:
+    return ssl.create_default_context()
