@@ -74,7 +74,7 @@ async def post(model: str, url: str, headers: Mapping[str, str], body: dict[str,
     content = bytearray()
     try:
         async with (
-            httpx.AsyncClient(timeout=timeout, verify=_system_trust()) as client,
+            httpx.AsyncClient(timeout=timeout, verify=system_trust()) as client,
             client.stream("POST", url, headers=headers, json=body) as response,
         ):
             _check_status(model, response)
@@ -104,5 +104,6 @@ def _check_status(model: str, response: "httpx.Response") -> None:
 
 
 @cache
-def _system_trust() -> ssl.SSLContext:
+def system_trust() -> ssl.SSLContext:
+    """Return a TLS context that trusts the CAs of the system."""
     return ssl.create_default_context()

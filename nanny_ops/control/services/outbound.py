@@ -1,0 +1,181 @@
+"""HTTP requests to URLs that users supply, such as calendars and webhooks.
+
+Private networks and loopback are allowed, since a site's own servers are there. Link-local and metadata addresses are
+not: they hand out the credentials of a cloud machine. A URL may contain a secret, so messages name only its host.
+"""
+
+import asyncio
+import ipaddress
+import socket
+import ssl
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import aclosing, asynccontextmanager, suppress
+from dataclasses import dataclass
+
+import httpx
+
+from nanny_ops import __version__
+from nanny_ops.control.llm.provider import system_trust
+from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
+from nanny_ops.protocol.example_address import WHY, is_example
+
+#: Seconds for a request with all its redirects, and for connecting to one address.
+DEADLINE, CONNECT_TIMEOUT = 20, 5
+MAX_REDIRECTS, MAX_URL, MAX_PORT = 5, 2000, 65535
+#: Metadata services outside the link-local networks: Alibaba, Azure, Oracle, AWS, Google.
+METADATA = frozenset(
+    map(ipaddress.ip_address, ("100.100.100.200", "168.63.129.16", "192.0.0.192", "fd00:ec2::254", "fd20:ce::254"))
+)
+_NAT64 = ipaddress.ip_network("64:ff9b::/96")
+
+
+async def _look_up(host: str) -> list[str]:
+    found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    return [str(entry[4][0]) for entry in found]
+
+
+@dataclass(frozen=True)
+class Network:
+    """How names are resolved and requests are sent."""
+
+    resolve: Callable[[str], Awaitable[list[str]]] = _look_up
+    transport: httpx.AsyncBaseTransport | None = None
+    deadline: float = DEADLINE
+
+
+NETWORK = Network()
+
+
+def check_address(host: str, field: str = "url") -> None:
+    """Raise ValidationFailed if ``host`` is an address that must not be contacted; a name passes."""
+    text = host.strip("[]").partition("%")[0]
+    with suppress(OSError, ValueError):
+        text = socket.inet_ntoa(socket.inet_aton(text))  # also the decimal, octal and hexadecimal forms
+    try:
+        address = ipaddress.ip_address(text)
+    except ValueError:
+        return
+    if isinstance(address, ipaddress.IPv6Address):
+        translated = ipaddress.IPv4Address(address.packed[-4:]) if address in _NAT64 else None
+        address = address.ipv4_mapped or address.sixtofour or translated or address
+    if address.is_link_local or address in METADATA:
+        reason = "is a link-local or cloud metadata address"
+    elif is_example(str(address)):
+        reason = WHY
+    elif address.is_unspecified or address.is_multicast or (address.is_reserved and not address.is_loopback):
+        reason = "is not the address of a single host"
+    else:
+        return
+    raise ValidationFailed(f"{address} {reason}; use another address of the server.", field=field)
+
+
+def check_url(url: str, field: str = "url") -> str:
+    """Return a URL in its usual form, without contacting anything. Raises ValidationFailed."""
+    scheme, _, rest = url.strip().partition("://")
+    with suppress(httpx.InvalidURL, ValueError):
+        parsed = httpx.URL(f"{'https' if scheme.lower() in {'webcal', 'webcals'} else scheme}://{rest}")
+        in_range = len(url) <= MAX_URL and (parsed.port is None or 0 < parsed.port <= MAX_PORT)
+        if parsed.scheme in {"http", "https"} and parsed.host and in_range:
+            check_address(parsed.host, field)
+            return str(parsed)
+    raise ValidationFailed(f"Give a URL such as https://host/path, of at most {MAX_URL} characters.", field=field)
+
+
+def origin(url: str) -> str:
+    """Return the scheme, host and port of a checked URL, which are safe to show."""
+    parsed = httpx.URL(url)
+    return f"{parsed.scheme}://{parsed.netloc.decode()}"
+
+
+async def fetch(url: str, *, cap: int, network: Network = NETWORK) -> bytes:
+    """Return a body of at most ``cap`` bytes. Raises ValidationFailed, ServiceFailed, ServiceTimeout."""
+    target = httpx.URL(check_url(url))
+    async with _client(target.host, network) as client:
+        for _ in range(MAX_REDIRECTS + 1):
+            async with aclosing(await _send(client, target, network, {}, None)) as response:
+                if not response.has_redirect_location:
+                    return await _read(response, target.host, cap)
+            following = httpx.URL(check_url(str(target.join(response.headers["location"]))))
+            if (target.scheme, following.scheme) == ("https", "http"):
+                raise ServiceFailed(f"{target.host} redirects from HTTPS to HTTP; give the final URL.")
+            target = following
+    raise ServiceFailed(f"{target.host} redirects more than {MAX_REDIRECTS} times; give the final URL.")
+
+
+async def post(url: str, body: bytes, headers: Mapping[str, str], *, network: Network = NETWORK) -> None:
+    """Send a body, without following redirects.
+
+    Raises ValidationFailed, ServiceTimeout, and ServiceFailed with the details ``status`` and ``retry_after``.
+    """
+    target = httpx.URL(check_url(url))
+    async with (
+        _client(target.host, network) as client,
+        aclosing(await _send(client, target, network, headers, body)) as response,
+    ):
+        _check_status(response, target.host)
+
+
+@asynccontextmanager
+async def _client(host: str, network: Network) -> AsyncIterator[httpx.AsyncClient]:
+    client = httpx.AsyncClient(
+        transport=network.transport,
+        verify=system_trust(),
+        trust_env=False,  # a proxy would resolve the name again, and .netrc is not the user's
+        timeout=httpx.Timeout(None, connect=CONNECT_TIMEOUT),
+        limits=httpx.Limits(max_keepalive_connections=0),  # two names of one address have different certificates
+        headers={"User-Agent": f"nanny-ops/{__version__}", "Accept-Encoding": "identity"},
+    )
+    try:
+        async with asyncio.timeout(network.deadline), client:
+            yield client
+    except (TimeoutError, httpx.TimeoutException):
+        raise ServiceTimeout(f"{host} did not answer in time; check the URL and the firewall.") from None
+    except (socket.gaierror, UnicodeError):
+        raise ServiceFailed(f"The name {host} cannot be resolved; check the URL.") from None
+    except (httpx.HTTPError, httpx.InvalidURL, ssl.SSLError, ValueError) as error:
+        if "CERTIFICATE_VERIFY_FAILED" in str(error):
+            raise ServiceFailed(f"The certificate of {host} is not trusted; check its name, date and CA.") from None
+        raise ServiceFailed(f"{host} cannot be reached ({type(error).__name__}); check the URL.") from None
+
+
+async def _send(
+    client: httpx.AsyncClient, url: httpx.URL, network: Network, headers: Mapping[str, str], body: bytes | None
+) -> httpx.Response:
+    """Connect to the addresses that were checked: a second look-up of the name could give others."""
+    name = url.raw_host.decode()
+    addresses = await network.resolve(name)
+    for address in addresses:
+        check_address(address)
+    *first, last = (
+        client.build_request(
+            "GET" if body is None else "POST",
+            url.copy_with(host=address),
+            content=body,
+            headers={**headers, "Host": url.netloc.decode()},
+            extensions={"sni_hostname": name},
+        )
+        for address in addresses
+    )
+    for request in first:
+        with suppress(httpx.ConnectError, httpx.ConnectTimeout):
+            return await client.send(request, stream=True)
+    return await client.send(last, stream=True)
+
+
+def _check_status(response: httpx.Response, host: str) -> None:
+    if not response.is_success:
+        status, wait = response.status_code, response.headers.get("retry-after", "")
+        seconds = int(wait[:6]) if wait.isdecimal() else 0
+        raise ServiceFailed(f"{host} answered with status {status}.", status=status, retry_after=seconds)
+
+
+async def _read(response: httpx.Response, host: str, cap: int) -> bytes:
+    _check_status(response, host)
+    if "," in response.headers.get("content-encoding", ""):  # one chunk could then expand to gigabytes
+        raise ServiceFailed(f"The response of {host} is compressed more than once.")
+    content = bytearray()
+    async for chunk in response.aiter_bytes():
+        content += chunk
+        if len(content) > cap:
+            raise ServiceFailed(f"The response of {host} is larger than {cap} bytes.")
+    return bytes(content)
