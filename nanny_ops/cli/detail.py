@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from nanny_ops.cli.table import Column, age, is_wide, is_window, show, show_one
-from nanny_ops.cli.units import percent, release, share, size
 from nanny_ops.cli.upkeep import waiting
 from nanny_ops.cli.value_format import label
+from nanny_ops.protocol.units import percent, release, share, size
 
 #: Fields that have their own section, or that another field shows in readable form.
 APART = ("known", "reported", "usage", "trouble", "freshness_seconds", "online", "cluster", "agent_id")

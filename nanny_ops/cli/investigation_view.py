@@ -7,15 +7,8 @@ from textwrap import indent
 from nanny_ops.cli.diagnosis_view import render
 from nanny_ops.cli.table import printable, shortened
 from nanny_ops.protocol.diagnosis import StepResults
-from nanny_ops.protocol.investigation import Investigation, InvestigationStep, ProposedAction
+from nanny_ops.protocol.investigation import Investigation, InvestigationStep, ProposedAction, effect
 from nanny_ops.protocol.package_list import plain
-
-EFFECTS = {
-    "patch": "install all updates",
-    "reboot": "reboot",
-    "service_restart": "restart {}",
-    "playbook": "run the playbook {}",
-}
 
 
 def report(investigation: Investigation, where: str) -> str:
@@ -32,11 +25,6 @@ def report(investigation: Investigation, where: str) -> str:
         lines += ["", f"Actions (nanny-ops investigation approve {short_id} NUMBER)"]
         lines += [f"  {action_line(action)}" for action in investigation.actions]
     return printable("\n".join(lines))
-
-
-def effect(action: ProposedAction) -> str:
-    """Return what an action does; never its text, in which a model could claim something else."""
-    return EFFECTS.get(action.action, action.action).format(action.argument)
 
 
 def action_line(action: ProposedAction) -> str:

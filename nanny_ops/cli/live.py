@@ -11,11 +11,11 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
-from nanny_ops.cli.progress import Meter
 from nanny_ops.cli.table import printable, shortened
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
 from nanny_ops.protocol.operation import ENDED
+from nanny_ops.protocol.progress import Meter
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
 #: How the lines begin that scripts write for programs: notes, and the list of packages.

@@ -14,7 +14,6 @@ from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Followed, Live, follow
 from nanny_ops.cli.patch_run import aim
-from nanny_ops.cli.progress import Meter
 from nanny_ops.cli.short_id import completing, whole_id
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 from nanny_ops.cli.target_name import Places
@@ -26,6 +25,7 @@ from nanny_ops.protocol.investigation import Investigation
 from nanny_ops.protocol.operation import GOOD, AnyKind, Kind
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
+from nanny_ops.protocol.progress import Meter
 from nanny_ops.protocol.reboot import Reboot
 from nanny_ops.protocol.update import Update
 from nanny_ops.protocol.watch import END

@@ -9,12 +9,12 @@ import typer
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Followed, Live, follow
-from nanny_ops.cli.progress import Meter, planned
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch_batch import BatchTarget, PatchBatch, Skipped
+from nanny_ops.protocol.progress import Meter, planned
 from nanny_ops.protocol.watch import END
 
 app = Noun("Orders that were placed together.")

@@ -10,7 +10,6 @@ import typer
 from nanny_ops.cli import agent as agents
 from nanny_ops.cli.live import Followed, Live
 from nanny_ops.cli.live import follow as live_follow
-from nanny_ops.cli.progress import Meter, planned
 from nanny_ops.cli.table import age, moment, show, show_one
 from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
@@ -18,6 +17,7 @@ from nanny_ops.protocol.clock import now, parse_stamp
 from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, Protection
+from nanny_ops.protocol.progress import Meter, planned
 from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}

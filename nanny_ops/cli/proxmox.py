@@ -13,13 +13,13 @@ from nanny_ops.cli.detail import show_detail
 from nanny_ops.cli.list_follower import Every, Watched, follow
 from nanny_ops.cli.short_id import match, whole_id
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show
-from nanny_ops.cli.units import measured, percent, rate, release, share, size
 from nanny_ops.cli.upkeep import waiting
 from nanny_ops.client import Client
 from nanny_ops.client.fleet import InventoryNoun
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.inventory import FactState
 from nanny_ops.protocol.proxmox import GuestKind, GuestStatus, StorageStatus
+from nanny_ops.protocol.units import measured, percent, rate, release, share, size
 
 cluster = Noun("Proxmox VE clusters.")
 node = Noun("Proxmox VE nodes.")

@@ -13,9 +13,9 @@ from nanny_ops.cli.credential import connect
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.signing_key import passphrase
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show, show_one
-from nanny_ops.cli.units import size
 from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.signature import release_message
+from nanny_ops.protocol.units import size
 
 app = Noun("Releases of the agent.")
 COLUMNS: dict[str, Column] = {

@@ -45,6 +45,7 @@ log = structlog.get_logger()
 #: Every module with a router, and the sections of the addresses that it serves.
 SECTIONS = {
     **{f"nanny_ops.control.api.{name}": sections for name, sections in ROUTERS.items()},
+    "nanny_ops.control.web.router": ("/console", "/device"),
     "nanny_ops.control.legacy.api": ("/api/files", "/api/patches", "/api/reboot", "/api/scripts"),
 }
 

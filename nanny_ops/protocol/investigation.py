@@ -15,6 +15,12 @@ SHORTEST_ISSUE, LONGEST_ISSUE = 10, 2000
 DEFAULT_TIMEOUT, LONGEST_TIMEOUT = 300, 3600
 #: The status ``running`` of other orders.
 IN_PROGRESS = "in_progress"
+EFFECTS = {
+    "patch": "install all updates",
+    "reboot": "reboot",
+    "service_restart": "restart {}",
+    "playbook": "run the playbook {}",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -186,3 +192,8 @@ class InvestigationReport:
     reason: Annotated[str, MaxLen(2000)] = ""
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
+
+
+def effect(action: ProposedAction) -> str:
+    """Return what an action does; never its text, in which a model could claim something else."""
+    return EFFECTS.get(action.action, action.action).format(action.argument)

@@ -15,7 +15,7 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "sign_in": ("/api/auth",),
     "account": ("/api/users",),
     "team": ("/api/agents", "/api/teams"),
-    "enrollment": ("/api/agent-identity", "/api/auth", "/device"),
+    "enrollment": ("/api/agent-identity", "/api/auth"),
     "token": ("/api/enrollment-tokens", "/api/tokens"),
     "audit": ("/api/audit",),
     "order": ("/api/orders",),

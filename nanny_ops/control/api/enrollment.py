@@ -1,17 +1,14 @@
-"""The device flow of enrolment, and the page on which a user enters the code."""
+"""The device flow of enrolment."""
 
-from pathlib import Path
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Body, Query, Request
-from fastapi.responses import FileResponse
 
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, called_by, person
 from nanny_ops.control.services import enrollment as service
 from nanny_ops.control.services.limit import DEVICE_DECIDE, DEVICE_START
-from nanny_ops.errors import NotFound
 from nanny_ops.protocol.enrollment import (
     AgentIdentity,
     Authorize,
@@ -27,15 +24,6 @@ from nanny_ops.protocol.enrollment import (
 from nanny_ops.protocol.metrics import Accepted
 
 router = APIRouter(tags=["enrolment"])
-WEB = Path(__file__).parent.parent / "web"
-#: The page loads its own script and style and nothing else.
-PAGE_HEADERS = {
-    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
-    "form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
-    "Referrer-Policy": "no-referrer",
-    "X-Content-Type-Options": "nosniff",
-    "Cache-Control": "no-store",
-}
 
 Command = DeviceAuthStart | Authorize | Deny | Register | RegisterWithToken | Refresh
 EXAMPLES: dict[str, Any] = {
@@ -108,20 +96,6 @@ async def get_device_request(
     """Show the request behind a user code; what the machine reports about itself is marked as claimed."""
     admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", who.id))
     return await control.database.read(lambda tx: service.describe(tx, user_code, control.clock()))
-
-
-@router.get("/device", include_in_schema=False)
-async def show_device_page() -> FileResponse:
-    """Serve the page on which a user signs in and allows or denies an agent."""
-    return FileResponse(WEB / "device.html", headers=PAGE_HEADERS)
-
-
-@router.get("/device/{name}", include_in_schema=False)
-async def get_device_asset(name: str) -> FileResponse:
-    """Serve the page's script and style."""
-    if name not in {"device.js", "device.css"}:
-        raise NotFound
-    return FileResponse(WEB / name, headers=PAGE_HEADERS)
 
 
 async def _decide(body: Authorize | Deny, request: Request, control: Control) -> Accepted:

@@ -1,27 +1,20 @@
-"""The page that a browser gets at ``/``; programs get the error of an address that is not there."""
-
-import html
+"""At ``/`` a browser is sent to the console; programs get the error of an address that is not there."""
 
 from fastapi import APIRouter, Request
-from fastapi.responses import HTMLResponse
+from fastapi.responses import RedirectResponse
 
-from nanny_ops.control.api.enrollment import PAGE_HEADERS, WEB
-from nanny_ops.control.api.state import Control
+from nanny_ops.control.api.browser import HOME_PAGE
 from nanny_ops.errors import NotFound
 
 router = APIRouter()
-PAGE = WEB / "start.html"
 
 
 @router.get("/", include_in_schema=False)
-async def page(request: Request, control: Control) -> HTMLResponse:
-    """Serve the page to whoever prefers HTML."""
+async def page(request: Request) -> RedirectResponse:
+    """Redirect whoever prefers HTML."""
     if not prefers_html(request.headers.get("accept", "")):
         raise NotFound("There is nothing at /. The API is described at /openapi.json.")
-    # Unless the settings name an address, the one in the browser leads here, unlike that of the listener.
-    address = control.settings.public_url.rstrip("/") or str(request.base_url).rstrip("/")
-    text = PAGE.read_text(encoding="utf-8").replace("{address}", html.escape(address))
-    return HTMLResponse(text, headers={**PAGE_HEADERS, "Vary": "Accept"})
+    return RedirectResponse(HOME_PAGE, headers={"Vary": "Accept"})
 
 
 def prefers_html(accept: str) -> bool:

@@ -1,1 +1,1 @@
-"""The pages people see: files only."""
+"""The console: server-rendered pages on the services of the API. One file per noun, beside its templates."""

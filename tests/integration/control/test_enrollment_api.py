@@ -183,8 +183,7 @@ def test_the_page_is_there_and_shows_what_is_authorised(anonymous: httpx.Client,
     page = anonymous.get("/device")
     assert page.status_code == 200
     assert "default-src 'none'" in page.headers["content-security-policy"]
-    for asset in ("/device/device.js", "/device/device.css"):
-        assert anonymous.get(asset).status_code == 200
+    assert "Sign in" in page.text
     assert anonymous.get("/device/secret.key").status_code == 404
     codes = start(anonymous, hostname="pve9", all_ips=["192.0.2.9"])
     shown = operator.get("/api/auth/device", params={"user_code": codes["user_code"].lower()}).json()

@@ -3,8 +3,8 @@
 import pytest
 
 from nanny_ops.cli.proxmox import pick
-from nanny_ops.cli.units import release
 from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.units import release
 
 KNOWN = [{"id": "guest-1", "name": "web"}, {"id": "guest-2", "name": "web"}]
 

@@ -51,7 +51,7 @@ async def test_a_hot_endpoint_is_called_directly_and_its_refusals_are_rendered(t
         ("/health/ready", 200),
         ("/metrics", 200),
         ("/device", 200),
-        ("/device/device.js", 200),
+        ("/console/static/any/console.js", 200),
         ("/openapi.json", 200),
         ("/api/agents", 401),
         ("/nothing", 404),

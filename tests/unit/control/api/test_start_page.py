@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.control.api.start_page import prefers_html
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.web.asset import url_of
 
 BROWSER = "text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,*/*;q=0.8"
 
@@ -26,17 +27,17 @@ async def client(tmp_path: Path) -> AsyncIterator[httpx.AsyncClient]:
 
 
 async def test_a_browser_gets_a_page_whose_links_lead_somewhere(client: httpx.AsyncClient) -> None:
-    answer = await client.get("/", headers={"Accept": BROWSER})
+    answer = await client.get("/", headers={"Accept": BROWSER}, follow_redirects=True)
     assert (answer.status_code, answer.headers["content-type"]) == (200, "text/html; charset=utf-8")
     assert "nanny-ops login --url http://ops.test:8000<" in answer.text
     assert "default-src 'none'" in answer.headers["content-security-policy"]
-    for link in ("/device", "/openapi.json", "/health", "/device/device.css"):
+    for link in ("/openapi.json", url_of("console.css")):
         assert f'href="{link}"' in answer.text
         assert (await client.get(link)).status_code == 200
 
 
 async def test_an_address_is_text(client: httpx.AsyncClient) -> None:
-    answer = await client.get("/", headers={"Accept": BROWSER, "Host": "x<script>"})
+    answer = await client.get("/console/sign-in", headers={"Accept": BROWSER, "Host": "x<script>"})
     assert "<script>" not in answer.text
 
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from nanny_ops.cli.progress import Meter, planned
+from nanny_ops.protocol.progress import Meter, planned
 
 
 def test_steps_and_packages_fill_it() -> None:

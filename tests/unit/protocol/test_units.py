@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.units import measured, percent, rate, share, size, trouble
+from nanny_ops.protocol.units import measured, percent, rate, share, size, trouble
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,74 @@
+"""How templates write values."""
+
+import re
+from datetime import datetime
+
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.clock import from_micros, parse_stamp
+from nanny_ops.protocol.operation import Outcome
+
+_WORDS = {
+    "ok": "ok nothing_to_do completed succeeded online quorate healthy active available up_to_date supported approved",
+    "busy": "pending delivered running in_progress open checking ordered queued waiting",
+    "warn": "partial blocked expired stale paused ending rolled_back forbidden",
+    "bad": "failed offline no_quorum halted unreachable",
+    "unknown": "unknown",
+    "plain": "cancelled",
+}
+TONES = {outcome.value: "bad" for outcome in Outcome} | {
+    word: name for name, words in _WORDS.items() for word in words.split()
+}
+#: Control characters, and those that reorder the text after them.
+_INVISIBLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]")
+_UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
+
+
+def tone(word: str | None) -> str:
+    """Return the tone of a status or outcome; an unfamiliar one never looks like success."""
+    return TONES.get((word or "unknown").replace(" ", "_"), "plain")
+
+
+def words(keyword: object) -> str:
+    """Write ``nothing_to_do`` or ``guest.started`` with spaces."""
+    return str(keyword).replace("_", " ").replace(".", " ")
+
+
+def short(value: object, length: int = 64) -> str:
+    """Cut a text to a length, and make its control characters visible."""
+    text = "" if value is None else str(value)
+    return _INVISIBLE.sub("\ufffd", text if len(text) <= length else f"{text[: length - 1]}…")
+
+
+def number(value: object) -> str:
+    """Write a count with separators; None is unknown."""
+    return f"{value:,}" if isinstance(value, int) else "?" if value is None else str(value)
+
+
+def plural(count: int, noun: str) -> str:
+    """Write ``1 guest`` or ``2 guests``."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def duration(seconds: float) -> str:
+    """Write a time span in its largest unit."""
+    larger = (f"{seconds // length:.0f} {unit}" for length, unit in _UNITS if seconds >= length)
+    return next(larger, f"{round(seconds, 1):g} s")
+
+
+def instant(value: datetime | str | int | None) -> datetime | None:
+    """Read a time, an ISO 8601 text or microseconds; None if it is missing or invalid, as a machine may report it."""
+    if not value or isinstance(value, datetime):
+        return value or None
+    try:
+        found = parse_stamp(value) if isinstance(value, str) else from_micros(value)
+    except (ValidationFailed, OverflowError):
+        return None
+    return found if 1 < found.year < 9999 else None  # these could overflow in another zone
+
+
+def ago(at: datetime, now: datetime) -> str:
+    """Write how long ago a time was, or how far ahead it is."""
+    seconds = (now - at).total_seconds()
+    if abs(seconds) < 60:
+        return "just now" if seconds > -5 else "in under 1 min"
+    return f"{duration(seconds)} ago" if seconds > 0 else f"in {duration(-seconds)}"

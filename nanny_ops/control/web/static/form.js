@@ -1,0 +1,70 @@
+// Forms: confirmation, no double submission, filters that apply while typing, and selection of rows.
+import { show } from "./live.js";
+
+// Ticked rows stay selected while a filter hides them.
+const selected = new Set();
+const boxes = () => [...document.querySelectorAll("[data-select]")];
+let typing;
+
+function filter(form) {
+  clearTimeout(typing);
+  const query = String(new URLSearchParams([...new FormData(form)].filter(([, value]) => value)));
+  show(form.getAttribute("action") + (query && `?${query}`));
+}
+
+function showSelection() {
+  const rows = boxes(), all = document.querySelector("[data-select-all]");
+  for (const box of rows) box.checked = selected.has(box.value);
+  if (all) {
+    all.checked = rows.length > 0 && rows.every((box) => box.checked);
+    all.indeterminate = !all.checked && rows.some((box) => box.checked);
+  }
+  const count = document.querySelector("[data-selected]");
+  const text = `${selected.size} selected`;
+  if (count && count.textContent !== text) count.textContent = text;
+}
+
+function onInput({ target }) {
+  if (target.matches("[data-select], [data-select-all]")) {
+    for (const box of target.matches("[data-select]") ? [target] : boxes()) {
+      selected[target.checked ? "add" : "delete"](box.value);
+    }
+    showSelection();
+  } else if (target.form?.matches("[data-filter]")) {
+    clearTimeout(typing);
+    typing = setTimeout(filter, 120, target.form);
+  }
+}
+
+function onSubmit(event) {
+  const form = event.target, question = event.submitter?.dataset.confirm ?? form.dataset.confirm;
+  if (event.defaultPrevented) return;
+  if (form.matches("[data-filter]")) {
+    event.preventDefault();
+    filter(form);
+  } else if (form.ariaBusy || (question && !confirm(question))) {
+    event.preventDefault();
+  } else if (form.matches("[method=post]")) {
+    form.ariaBusy = "true";
+    setTimeout(() => (form.ariaBusy = null), 3000); // a download leaves the page in place
+  }
+}
+
+function addSelection({ target, formData }) {
+  const name = target.querySelector("[data-selected]")?.dataset.selected;
+  if (!name) return;
+  formData.delete(name);
+  for (const value of selected) formData.append(name, value);
+}
+
+export function start() {
+  document.addEventListener("input", onInput);
+  document.addEventListener("submit", onSubmit);
+  document.addEventListener("formdata", addSelection);
+  document.addEventListener("console:refreshed", showSelection);
+  for (const box of boxes()) if (box.checked) selected.add(box.value);
+  showSelection();
+  const invalid = document.querySelector("[aria-invalid=true]");
+  invalid?.closest("details")?.setAttribute("open", "");
+  invalid?.focus();
+}

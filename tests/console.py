@@ -1,0 +1,80 @@
+"""The console in Chromium: ``from tests.console import chromium, open_console``."""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Browser, Page
+
+from tests.browser import PATIENCE, chromium
+from tests.integration.control.conftest import PASSWORD
+
+__all__ = ["chromium"]
+
+OpenConsole = Callable[..., Page]
+WIDE, PHONE = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
+SCREENSHOTS = Path(__file__).parent.parent / ".cache" / "screenshots"
+RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
+
+
+def sign_in(page: Page, email: str, password: str) -> None:
+    """Fill in the sign-in page."""
+    page.get_by_label("E-mail").fill(email)
+    page.get_by_label("Password").fill(password)
+    with page.expect_navigation():
+        page.get_by_role("button", name="Sign in").click()
+
+
+@pytest.fixture
+def open_console(chromium: Browser) -> Iterator[OpenConsole]:
+    """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
+
+    An error of a script, a violation of the CSP or a status 500 fails the test.
+    """
+    problems: list[str] = []
+
+    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> Page:
+        context = stack.enter_context(chromium.new_context(base_url=url, viewport=WIDE, **options))
+        context.set_default_timeout(PATIENCE)
+        context.on("weberror", lambda event: problems.append(str(event.error)))
+        context.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
+        context.on("response", lambda response: response.status == 500 and problems.append(f"500 {response.url}"))
+        context.on("dialog", lambda dialog: dialog.accept())
+        if email:
+            form = {"email": email, "password": password}
+            assert context.request.post("/console/sign-in", form=form, max_redirects=0).status == 303
+        return context.new_page()
+
+    with contextlib.ExitStack() as stack:
+        yield open_tab
+    assert not problems
+
+
+def fits(page: Page) -> bool:
+    """Return whether a page needs no horizontal scrolling."""
+    return page.evaluate("() => document.documentElement.scrollWidth <= innerWidth")
+
+
+def check_page(page: Page, name: str) -> None:
+    """Save screenshots in light and dark, wide and on a phone; run axe in each color scheme and each width."""
+    found = []
+    for size, scheme in (("phone", "light"), ("phone", "dark"), ("wide", "dark"), ("wide", "light")):
+        page.set_viewport_size(WIDE if size == "wide" else PHONE)
+        page.emulate_media(color_scheme=scheme)
+        page.screenshot(path=SCREENSHOTS / f"{name}-{size}-{scheme}.png", full_page=True, caret="initial")
+        found += [] if fits(page) else [f"{size}: the page is wider than the screen"]
+        if (size, scheme) in {("phone", "dark"), ("wide", "light")}:
+            found += [f"{size}, {scheme}: {violation}" for violation in violations(page)]
+    assert not found, "\n".join([name, *found])
+
+
+def violations(page: Page) -> list[str]:
+    """Return what axe finds."""
+    if not page.evaluate("() => 'axe' in window"):
+        page.evaluate(Axe().axe_script)
+    options = {"runOnly": RULES, "resultTypes": ["violations"], "preload": False}
+    found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
+    return [f"{rule['id']}: {node['html']} {node['failureSummary']}" for rule in found for node in rule["nodes"][:2]]
