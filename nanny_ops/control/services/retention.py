@@ -14,6 +14,7 @@ from nanny_ops.control.store import (
     inventory,
     metrics,
     play_report,
+    schedule_run,
     snapshot,
     storage,
     task,
@@ -32,6 +33,8 @@ DEVICE_CODE_HOURS = 24
 AT_ONCE = 100
 #: Days that a storage is kept after its last report.
 STORAGE_DAYS = 2
+#: Days that the runs of a schedule are kept.
+SCHEDULE_RUN_DAYS = 400
 #: Days that a cluster, or a node outside one, stays to which no trusted agent belongs any more.
 ABANDONED_DAYS = 30
 
@@ -77,6 +80,7 @@ def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     dropped = (
         usage.forget(tx, micros(now - timedelta(days=RAW_DAYS))),
         usage.forget_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
+        schedule_run.forget(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
         task.forget(tx, micros(now - timedelta(days=TASK_DAYS))),
         metrics.forget(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
         event.forget(tx, micros(now - timedelta(hours=settings.event_retention_hours))),

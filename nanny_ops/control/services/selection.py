@@ -102,6 +102,20 @@ def choose(tx: Tx, team_id: str, wanted: Select, unwanted: Select, *, start_stop
     return found
 
 
+def everything(tx: Tx, team_id: str) -> list[Candidate]:
+    """Return all hosts and guests of a team with their systems, but without their updates."""
+    return list(_candidates(tx, [team_id], Select(os=["any"])))
+
+
+def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) -> Iterator[Candidate]:
+    """Yield the candidates that fit, also stopped ones and those without an agent. Raises ValidationFailed."""
+    ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
+    for candidate in candidates:
+        never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
+        if not never and _fits(candidate, wanted, ranges) and not _fits_any(candidate, unwanted, less):
+            yield candidate
+
+
 def skipped(candidate: Candidate, why: SkipReason, reason: str) -> Skipped:
     """Return that a target was left out."""
     return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=why, reason=reason)

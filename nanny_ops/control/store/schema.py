@@ -16,13 +16,14 @@ from nanny_ops.control.store.patch_tables import patch_batches
 from nanny_ops.control.store.play_report_tables import play_reports
 from nanny_ops.control.store.proxmox_tables import clusters
 from nanny_ops.control.store.rollout_tables import rollouts
+from nanny_ops.control.store.schedule_tables import schedules
 
 if TYPE_CHECKING:
     from alembic.config import Config
 
 MIGRATIONS = Path(__file__).parent / "migrations"
 #: Of all tables: whoever imports the modules of tables has all of them.
-METADATA, *_ = clusters.metadata, identities, patch_batches, play_reports, rollouts
+METADATA, *_ = clusters.metadata, identities, patch_batches, play_reports, rollouts, schedules
 #: PostgreSQL advisory lock that lets one process migrate while others wait.
 MIGRATION_LOCK = 6_102_024
 

@@ -9,6 +9,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import order_events, package_exceptions
 from nanny_ops.control.store.playbook_run import RUNS
 from nanny_ops.control.store.proxmox_tables import clusters, guests, nodes, storages, tasks
+from nanny_ops.control.store.schedule_tables import schedules, windows
 from nanny_ops.control.store.schema import METADATA
 from nanny_ops.control.store.tables import (
     agents,
@@ -35,9 +36,11 @@ STAYING = frozenset(
         "releases",
         "rollout_targets",
         "rollouts",
+        "schedules",
         "scripts",
         "signing_keys",
         "wakeups",
+        "windows",
     }
 )
 
@@ -52,6 +55,8 @@ def count(tx: Tx, team_id: str, now: int) -> dict[str, int]:
         "members": (memberships, true()),
         "tokens": (tokens, live & tokens.c.agent_id.is_(None)),
         "scripts": (scripts, true()),
+        "schedules": (schedules, true()),
+        "windows": (windows, true()),
         "releases": (releases, true()),
         "signing keys": (signing_keys, signing_keys.c.retired_at.is_(None)),
         "package exceptions": (package_exceptions, held),

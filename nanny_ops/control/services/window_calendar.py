@@ -1,0 +1,113 @@
+"""Calendars of windows: fetched and expanded when a window is saved, and again from time to time."""
+
+import asyncio
+import hashlib
+import json
+import sys
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+
+from nanny_ops.control.services import local_time, outbound
+from nanny_ops.control.services import window as windows
+from nanny_ops.control.store import window as store
+from nanny_ops.control.store.database import Database
+from nanny_ops.control.store.window import START, Calendar
+from nanny_ops.errors import NannyError, ValidationFailed
+from nanny_ops.machine.run import run
+from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.ical_file import decode
+from nanny_ops.protocol.window import LARGEST_CALENDAR, LONGEST, CalendarSource, WindowRequest
+
+#: How far ahead events are expanded, and after which time that is repeated.
+AHEAD, EXPAND_AGAIN = timedelta(days=3 * 366), timedelta(days=30)
+#: How often a URL is fetched, and how long its last copy counts while that fails.
+FETCH_AGAIN, STALE = timedelta(hours=1), timedelta(days=7)
+#: Seconds that the reader may take on a busy machine; it limits its own CPU time.
+DEADLINE = 120
+_READERS = ThreadPoolExecutor(2, thread_name_prefix="calendar")
+
+
+async def read_all(
+    request: WindowRequest, stored: Sequence[Calendar], now: datetime
+) -> tuple[WindowRequest, list[Calendar]]:
+    """Read the calendars of a request; return it without their files and URLs, and them. Raises ValidationFailed."""
+    found = []
+    for position, source in enumerate([request.calendar, *request.blackouts.calendars]):
+        field = "calendar" if position == START else "blackouts.calendars"
+        try:
+            if source is not None:
+                calendar = replace(await _resolve(source, stored, now), position=position, summary=source.summary)
+                found.append(await _expand(calendar, request.time_zone, now))
+        except NannyError as error:
+            raise ValidationFailed(f"{field}: {error.message.removeprefix('url: ')}", field=field) from None
+    shown = {
+        item.position: CalendarSource(url=_origin(item), summary=item.summary, digest=item.digest) for item in found
+    }
+    start = shown.pop(START, None)
+    return replace(request, calendar=start, blackouts=replace(request.blackouts, calendars=[*shown.values()])), found
+
+
+async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> None:
+    """Read each calendar again that is due; one that cannot be read keeps its events."""
+    while old := await database.read(lambda tx: store.stale_calendar(tx, micros(clock()))):
+        if window := await database.read(partial(store.get, key=old.window_id)):
+            new = await _refresh(old, window.request["time_zone"], clock())
+            await database.write(partial(windows.update_calendar, window=window, old=old, new=new, now=clock()))
+
+
+async def _refresh(old: Calendar, time_zone: str, now: datetime) -> Calendar:
+    later = micros(now + FETCH_AGAIN)
+    try:
+        new = replace(old, content=await _fetch(old.url) if old.url else old.content, read_at=micros(now), error="")
+        if new.content == old.content and old.known_until > micros(now + AHEAD - EXPAND_AGAIN):
+            return replace(new, refresh_at=later)
+        return await _expand(new, time_zone, now)
+    except NannyError as error:
+        known_until = micros(from_micros(old.read_at) + STALE) if old.url else old.known_until
+        return replace(old, error=error.message, refresh_at=later, known_until=known_until)
+
+
+async def _resolve(source: CalendarSource, stored: Sequence[Calendar], now: datetime) -> Calendar:
+    if source.digest and not source.content:
+        kept = next((item for item in stored if item.digest == source.digest), None)
+        if kept is None:
+            raise ValidationFailed("the window has no calendar with this digest; give its url or content instead.")
+        if source.url in {"", _origin(kept)}:
+            return kept
+    if bool(source.url) == bool(source.content):
+        raise ValidationFailed("give either its url or its content.")
+    url = source.url and outbound.check_url(source.url)
+    sent = (source.url or source.content).encode(errors="replace")
+    content = await _fetch(url) if url else decode(sent)
+    digest = hashlib.sha256(sent).hexdigest()
+    return Calendar(position=START, digest=digest, url=url, content=content, read_at=micros(now))
+
+
+async def _fetch(url: str) -> str:
+    return decode(await outbound.fetch(url, cap=LARGEST_CALENDAR))
+
+
+async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar:
+    since, until = micros(now - timedelta(seconds=LONGEST)), micros(now + AHEAD)
+    request = json.dumps([calendar.content, calendar.summary, local_time.find_zone(time_zone).key, since, until])
+    argv = [sys.executable, "-P", "-Wignore", "-m", "nanny_ops.control.services.ical_reader"]
+    read = partial(run, argv, timeout=DEADLINE, stdin=request.encode())
+    done = await asyncio.get_running_loop().run_in_executor(_READERS, read)
+    if done.exit_code != 0:
+        raise ValidationFailed("it takes too long to read; remove events that repeat very often or never occur.")
+    answer = json.loads(done.stdout)
+    if "error" in answer:
+        raise ValidationFailed(answer["error"])
+    return replace(
+        calendar,
+        events=answer["events"],
+        known_until=calendar.known_until if calendar.error else until,
+        refresh_at=micros(now + (FETCH_AGAIN if calendar.url else EXPAND_AGAIN)),
+    )
+
+
+def _origin(calendar: Calendar) -> str:
+    return calendar.url and outbound.origin(calendar.url)
