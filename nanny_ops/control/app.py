@@ -32,6 +32,7 @@ from nanny_ops.control.services.investigation_planner import Planner
 from nanny_ops.control.services.investigator import Investigator
 from nanny_ops.control.services.keyring import Keyring, load_secret
 from nanny_ops.control.services.limit import Limits
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.process_metrics import ProcessMetrics
 from nanny_ops.control.services.session import Sessions
 from nanny_ops.control.services.signing import load_signer
@@ -71,6 +72,7 @@ def make_state(settings: Settings) -> State:
     counts, folders = ProcessMetrics(), Folders(settings.data_dir / "playbooks")
     catalogue = Catalogue(settings.playbook_dir, settings.playbook_timeout_seconds)
     approvals = Approvals(settings, catalogue, folders)
+    models = _make_models(settings, database, lambda: state.clock())
     state: State = State(
         settings=settings,
         database=database,
@@ -83,17 +85,29 @@ def make_state(settings: Settings) -> State:
         catalogue=catalogue,
         folders=folders,
         legacy=legacy,
-        investigator=_make_investigator(settings, database, counts, approvals, lambda: state.clock()),
+        investigator=_make_investigator(settings, database, counts, approvals, models, lambda: state.clock()),
+        models=models,
     )
     return state
 
 
+def _make_models(settings: Settings, database: Database, clock: Callable[[], datetime]) -> ModelCache | None:
+    if not settings.models:
+        return None
+    chain = ModelChain([make_provider(model) for model in settings.models], settings.llm_timeout_seconds)
+    identity = repr([(model.provider, model.model, model.base_url) for model in settings.models])
+    return ModelCache(chain, database, clock, identity)
+
+
 def _make_investigator(
-    settings: Settings, database: Database, counts: ProcessMetrics, approvals: Approvals, clock: Callable[[], datetime]
+    settings: Settings,
+    database: Database,
+    counts: ProcessMetrics,
+    approvals: Approvals,
+    models: ModelCache | None,
+    clock: Callable[[], datetime],
 ) -> Investigator:
-    advisor = None
-    if providers := [make_provider(model) for model in settings.models]:
-        advisor = ModelAdvisor(ModelChain(providers, settings.llm_timeout_seconds), database, settings, clock)
+    advisor = ModelAdvisor(models, database, settings, clock) if models else None
     return Investigator(database, settings, counts, Planner(settings, advisor, clock), approvals, clock)
 
 
@@ -102,7 +116,7 @@ def create_app(settings: Settings) -> FastAPI:
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
     driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
-    executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock())
+    executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock(), state.models)
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:

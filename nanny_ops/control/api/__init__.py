@@ -38,6 +38,8 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     ),
     "investigation": ("/api/investigations",),
     "alert": ("/api/alerts",),
+    "corpus": ("/api/corpus",),
+    "llm_cache": ("/api/llm-cache",),
     "metrics": ("/api/agent",),
     "agent": ("/api/agent", "/api/agent-policy", "/api/agents"),
     "event": ("/api/proxmox",),

@@ -17,6 +17,7 @@ from nanny_ops.control.services.duplicate import Replacements
 from nanny_ops.control.services.investigator import Investigator, Turn
 from nanny_ops.control.services.keyring import Claims
 from nanny_ops.control.services.limit import AGENTS, Limits
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.metrics import Readings
 from nanny_ops.control.services.principal import TEAM_HEADER, HostAgent, Person, Principal
 from nanny_ops.control.services.process_metrics import ProcessMetrics
@@ -85,6 +86,8 @@ class State:
     folders: Folders
     legacy: Translator
     investigator: Investigator
+    #: None if no model is configured.
+    models: ModelCache | None = None
     readings: Readings = field(default_factory=Readings)
     replacements: Replacements = field(default_factory=Replacements)
     #: Agents that were asked lately what they may read of Proxmox VE; used by the database's writer alone.

@@ -23,6 +23,7 @@ class _Usage(Struct, frozen=True):
 class _Response(Struct):
     content: list[_Block]
     usage: _Usage = _Usage()
+    stop_reason: str | None = None
 
 
 @dataclass(frozen=True)
@@ -41,4 +42,5 @@ class AnthropicProvider:
         body = {"model": self.model, "system": prompt.system, "messages": messages, "max_tokens": ANSWER_TOKENS}
         response = await post(self.model, url, headers, body, _Response)
         text = "".join(block.text for block in response.content if block.type == "text")
-        return Completion(text, self.model, response.usage.input_tokens, response.usage.output_tokens)
+        usage, truncated = response.usage, response.stop_reason not in {None, "end_turn", "stop_sequence"}
+        return Completion(text, self.model, usage.input_tokens, usage.output_tokens, truncated=truncated)

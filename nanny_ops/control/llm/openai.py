@@ -17,6 +17,7 @@ class _Message(Struct):
 
 class _Choice(Struct):
     message: _Message
+    finish_reason: str | None = None
 
 
 class _Usage(Struct):
@@ -44,8 +45,14 @@ class OpenAiProvider:
         headers = {"Authorization": f"Bearer {self.api_key}"} if self.api_key else {}
         response = await post(self.model, url, headers, self._body(prompt), _Response)
         text, usage = response.choices[0].message.content or "", response.usage or _Usage()
+        truncated = response.choices[0].finish_reason in {"length", "content_filter"}
         return Completion(
-            text, self.model, usage.prompt_tokens or 0, usage.completion_tokens or 0, response.episode_id or ""
+            text,
+            self.model,
+            usage.prompt_tokens or 0,
+            usage.completion_tokens or 0,
+            response.episode_id or "",
+            truncated,
         )
 
     def _body(self, prompt: Prompt) -> dict[str, Any]:

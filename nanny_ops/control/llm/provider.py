@@ -48,6 +48,9 @@ class Completion:
     prompt_tokens: int = 0
     completion_tokens: int = 0
     episode_id: str = ""
+    #: Whether the provider ended the answer early, and whether it comes from the cache.
+    truncated: bool = False
+    cached: bool = False
 
 
 class Provider(Protocol):

@@ -10,11 +10,11 @@ from typing import Any
 from msgspec import convert, json, to_builtins
 
 from nanny_ops.control.llm.answer import parse_answer
-from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.placeholder import Placeholders, map_texts
 from nanny_ops.control.llm.prompt import build_prompt, repair_prompt
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.control.services import investigation_context as context
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.transcript import RULES, Transcript, add_tokens
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import investigation as store
@@ -38,7 +38,7 @@ class Decision:
 class ModelAdvisor:
     """Asks the configured models how an investigation goes on."""
 
-    chain: ModelChain
+    models: ModelCache
     database: Database
     settings: Settings
     clock: Callable[[], datetime]
@@ -82,7 +82,8 @@ class ModelAdvisor:
 
     async def _complete(self, transcript: Transcript, prompt: Prompt) -> Completion:
         await self._check_budgets(transcript.tokens, prompt.tokens)
-        answer = await self.chain.complete(replace(prompt, episode_id=transcript.episode_id))
+        prompt, team_id = replace(prompt, episode_id=transcript.episode_id), transcript.operation.team_id
+        answer = await self.models.complete(prompt, team_id=team_id, config="investigation", accept=parse_answer)
         tokens = answer.prompt_tokens + answer.completion_tokens
         await self.database.write(
             lambda tx: add_tokens(tx, transcript.operation, tokens, answer.episode_id, self.clock())

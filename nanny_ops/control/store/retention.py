@@ -7,6 +7,7 @@ from sqlalchemy import Column, delete, exists, or_, select, update
 
 from nanny_ops.control.store import event
 from nanny_ops.control.store.columns import metadata
+from nanny_ops.control.store.corpus_tables import corpus_documents
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import patch_batches
 from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
@@ -14,7 +15,7 @@ from nanny_ops.control.store.tables import operations, package_changes, patch_re
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are an operation's own and go with it; whatever else names an operation keeps it.
-OWN = (package_changes, patch_reports, rollout_targets, rollouts)
+OWN = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts)
 #: What columns are called that name an operation without being a key.
 NAMING = frozenset({"operation_id", "removed_by"})
 
@@ -23,7 +24,10 @@ def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
     """Return orders with output that ended before an instant and whose outputs were not dropped yet, oldest first."""
     chosen = operations.c.outputs_dropped_at.is_(None) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
-    chosen &= or_(operations.c.kind.in_(("patch", "investigation")), operations.c.script_id.is_not(None))
+    chosen &= or_(
+        operations.c.kind.in_(("patch", "investigation", "generation", "synthetic")),
+        operations.c.script_id.is_not(None),
+    )
     chosen &= operations.c.status.in_(ENDED)
     oldest = select(operations.c.id).where(chosen).order_by(operations.c.finished_at).limit(limit)
     return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())

@@ -11,7 +11,10 @@ from typing import TYPE_CHECKING
 from sqlalchemy import Connection, inspect, text
 
 from nanny_ops.control.store.account_tables import identities
+from nanny_ops.control.store.corpus_tables import SEARCH_INDEX
 from nanny_ops.control.store.database import Database
+from nanny_ops.control.store.llm_cache_tables import llm_cache
+from nanny_ops.control.store.notification_tables import notification_targets
 from nanny_ops.control.store.patch_tables import patch_batches
 from nanny_ops.control.store.play_report_tables import play_reports
 from nanny_ops.control.store.proxmox_tables import clusters
@@ -23,7 +26,16 @@ if TYPE_CHECKING:
 
 MIGRATIONS = Path(__file__).parent / "migrations"
 #: Of all tables: whoever imports the modules of tables has all of them.
-METADATA, *_ = clusters.metadata, identities, patch_batches, play_reports, rollouts, schedules
+METADATA, *_ = (
+    clusters.metadata,
+    llm_cache,
+    notification_targets,
+    identities,
+    patch_batches,
+    play_reports,
+    rollouts,
+    schedules,
+)
 #: PostgreSQL advisory lock that lets one process migrate while others wait.
 MIGRATION_LOCK = 6_102_024
 
@@ -68,7 +80,9 @@ def drift(connection: Connection) -> list[str]:
     from alembic.autogenerate import compare_metadata
     from alembic.migration import MigrationContext
 
-    return [str(difference) for difference in compare_metadata(MigrationContext.configure(connection), METADATA)]
+    options = {"include_name": lambda name, *_: not (name or "").startswith(SEARCH_INDEX)}
+    context = MigrationContext.configure(connection, opts=options)
+    return [str(difference) for difference in compare_metadata(context, METADATA)]
 
 
 def _config() -> Config:

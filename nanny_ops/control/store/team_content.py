@@ -5,7 +5,9 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, Table, delete, func, or_, select, true, union_all, update
 
+from nanny_ops.control.store.corpus_tables import corpora, corpus_documents, saved_references
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.notification_tables import notification_targets
 from nanny_ops.control.store.patch_tables import order_events, package_exceptions
 from nanny_ops.control.store.playbook_run import RUNS
 from nanny_ops.control.store.proxmox_tables import clusters, guests, nodes, storages, tasks
@@ -30,13 +32,19 @@ from nanny_ops.protocol.operation import OPEN
 STAYING = frozenset(
     {
         "audit",
+        "corpora",
+        "llm_cache",
+        "llm_cache_counts",
+        "llm_cache_options",
         "memberships",
+        "notification_targets",
         "patch_batches",
         "play_reports",
         "releases",
         "rollout_targets",
         "rollouts",
         "schedules",
+        "saved_references",
         "scripts",
         "signing_keys",
         "wakeups",
@@ -49,12 +57,16 @@ def count(tx: Tx, team_id: str, now: int) -> dict[str, int]:
     """Return counts of everything active that users added to a team, without zeros."""
     live = tokens.c.revoked_at.is_(None) & (tokens.c.expires_at > now)
     held = package_exceptions.c.removed_at.is_(None) & (func.coalesce(package_exceptions.c.expires_at, now + 1) > now)
+    uploaded = select(corpus_documents.c.corpus_id).filter_by(source="upload")
     counted: dict[str, tuple[Table, ColumnElement[bool]]] = {
         "agents": (agents, agents.c.status != "revoked"),
         "revoked agents": (agents, agents.c.status == "revoked"),
         "members": (memberships, true()),
         "tokens": (tokens, live & tokens.c.agent_id.is_(None)),
         "scripts": (scripts, true()),
+        "corpora": (corpora, (corpora.c.digest == "") | corpora.c.id.in_(uploaded)),
+        "references": (saved_references, true()),
+        "notification targets": (notification_targets, true()),
         "schedules": (schedules, true()),
         "windows": (windows, true()),
         "releases": (releases, true()),

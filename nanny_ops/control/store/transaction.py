@@ -74,6 +74,11 @@ class Tx:
         for run in last.values():
             run()
 
+    def lock(self, key: str) -> None:
+        """Make other transactions that lock this key wait until the commit; SQLite has one writer anyway."""
+        if self.connection.dialect.name == "postgresql":
+            self.connection.execute(select(func.pg_advisory_xact_lock(func.hashtextextended(key, 0))))
+
     def held(self, query: "Select[Any]", *, pass_over: bool = False, of: Table | None = None) -> "Select[Any]":
         """Have a query's rows held until the commit: what another process decides about them waits, or passes over.
 

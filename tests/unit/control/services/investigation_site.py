@@ -18,6 +18,7 @@ from nanny_ops.control.services.investigation_action import Approvals
 from nanny_ops.control.services.investigation_model import ModelAdvisor
 from nanny_ops.control.services.investigation_planner import Planner
 from nanny_ops.control.services.investigator import Answer, Investigator, Turn
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.services.process_metrics import ProcessMetrics
 from nanny_ops.control.settings import Settings
@@ -64,7 +65,8 @@ class Site:
     def configure(self, model: Model | None = None, **values: Any) -> None:
         """Replace the investigator, as a restart does."""
         self.settings = settings = Settings(data_dir=self.folder, **values)
-        advisor = model and ModelAdvisor(ModelChain([model], 100), self.database, settings, lambda: self.now)
+        models = model and ModelCache(ModelChain([model], 100), self.database, lambda: self.now)
+        advisor = models and ModelAdvisor(models, self.database, settings, lambda: self.now)
         approvals = Approvals(settings, Catalogue(None, 60), Folders(self.folder / "playbooks"))
         planner = Planner(settings, advisor, lambda: self.now)
         self.investigator = Investigator(

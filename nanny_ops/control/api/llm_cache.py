@@ -1,0 +1,45 @@
+"""The cache of model answers: statistics, clearing, options."""
+
+from typing import Annotated
+
+from fastapi import APIRouter, Body
+
+from nanny_ops.control.api.access import AsUser
+from nanny_ops.control.api.state import Control
+from nanny_ops.control.services import llm_cache as service
+from nanny_ops.protocol.llm_cache import CacheChanged, CacheCleared, CacheStats, ModelConfig
+
+router = APIRouter(prefix="/api/llm-cache", tags=["model cache"])
+
+
+@router.get("/stats")
+async def get_cache_stats(who: AsUser, control: Control, llm_config_name: ModelConfig | None = None) -> CacheStats:
+    """Show the hits and misses of your teams."""
+    return await control.database.read(lambda tx: service.stats(tx, who.teams, llm_config_name))
+
+
+@router.delete("/clear")
+async def clear_cache(who: AsUser, control: Control, llm_config_name: ModelConfig | None = None) -> CacheCleared:
+    """Delete cached answers; the counters stay. Needs the role admin."""
+    deleted = await control.database.write(lambda tx: service.clear(tx, who, llm_config_name, control.clock()))
+    message = f"Successfully cleared {deleted} cache entries"
+    return CacheCleared(deleted_entries=deleted, scope=llm_config_name or "all", message=message)
+
+
+@router.post("/toggle")
+async def toggle_cache(
+    enabled: Annotated[bool, Body(embed=True, strict=True)], who: AsUser, control: Control
+) -> CacheChanged:
+    """Switch the cache on or off; while off it is neither read nor written. Needs the role admin."""
+    found = await control.database.write(lambda tx: service.configure(tx, who, control.clock(), enabled=enabled))
+    message = f"Cache {'enabled' if enabled else 'disabled'} successfully"
+    return CacheChanged(cache_enabled=found.cache_enabled, default_ttl=found.default_ttl, message=message)
+
+
+@router.put("/ttl")
+async def set_cache_ttl(
+    ttl: Annotated[int, Body(embed=True, ge=60, le=86_400)], who: AsUser, control: Control
+) -> CacheChanged:
+    """Set the seconds for which new answers are kept. Needs the role admin."""
+    found = await control.database.write(lambda tx: service.configure(tx, who, control.clock(), ttl=ttl))
+    return CacheChanged(cache_enabled=found.cache_enabled, default_ttl=ttl, message=f"Answers are kept {ttl} seconds")
