@@ -21,6 +21,7 @@ from nanny_ops.control.bus import Bus
 from nanny_ops.control.services import job as service
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.job import FLEET, Job
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.process_metrics import ProcessMetrics
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import event as events
@@ -62,7 +63,7 @@ class Executor:
     bus: Bus
     counts: ProcessMetrics
     clock: Callable[[], datetime] = now
-    models: Any = None
+    models: ModelCache | None = None
     performers: Mapping[str, Performer] = field(default_factory=lambda: JOBS)
     _holder: str = field(default_factory=lambda: secrets.token_hex(16))
     _tasks: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)

@@ -102,6 +102,9 @@ class Settings(BaseModel):
         10_000, ge=1, le=1_000_000, description="Maximum number of characters of a message."
     )
     max_thread_messages: int = Field(1000, ge=1, le=1_000_000, description="Maximum number of messages in a thread.")
+    answer_timeout_seconds: int = Field(
+        120, ge=1, le=3600, description="Seconds that a request waits for the assistant's answer; the run continues."
+    )
     environment: Literal["production", "development"] = Field(
         "production", description="With development, local clients can sign in without a password."
     )

@@ -1,8 +1,10 @@
 """All records of requests, responses and events; a test compares their JSON schemas with a snapshot."""
 
+from nanny_ops.protocol import run, thread
 from nanny_ops.protocol.agent import Agent, AgentDetail
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 from nanny_ops.protocol.audit import AuditEntry
+from nanny_ops.protocol.chat import ChatEvent, ChatReceipt, ChatRequest, ChatSession
 from nanny_ops.protocol.enrollment import (
     AgentIdentity,
     AgentStatus,
@@ -183,5 +185,10 @@ ANSWERS = (
     TeamKey,
     AuditEntry,
 )
+CONVERSATIONS = (
+    *(ChatRequest, ChatReceipt, ChatSession, ChatEvent, thread.ThreadRequest, thread.Thread, thread.ThreadMessages),
+    *(run.AgentQuestion, run.StreamRequest, run.RunRequest, run.Decision, run.DecisionAnswer, run.AgentAnswer),
+    *(run.RunProgress, run.RunDetail, run.ThreadRuns, run.RunLogEntry, run.StreamChunk),
+)
 
-CATALOGUE = COMMANDS + REQUESTS + REPORTS + EVENTS + WATCHED + ANSWERS
+CATALOGUE = COMMANDS + REQUESTS + REPORTS + EVENTS + WATCHED + ANSWERS + CONVERSATIONS

@@ -8,6 +8,7 @@ from typing import Any, TypeVar, cast
 
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import order_kind
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.order_kind import OrderKind, Verb
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import event as events
@@ -57,7 +58,7 @@ class Job:
     database: Database
     settings: Settings
     clock: Callable[[], datetime]
-    models: Any = None
+    models: ModelCache | None = None
 
     async def write(self, run: Callable[[Tx], T], *, durable: bool = True) -> T:
         """Run a function in the writer. Raises Fenced if the job was cancelled, or taken over by another process."""

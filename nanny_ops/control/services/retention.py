@@ -2,6 +2,7 @@
 
 from datetime import datetime, timedelta
 
+from nanny_ops.control.services import thread
 from nanny_ops.control.services.history import ROLLED_DAYS
 from nanny_ops.control.services.inventory import RAW_DAYS, TASK_DAYS
 from nanny_ops.control.services.play_report import MOST
@@ -90,6 +91,7 @@ def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     if settings.play_report_days:
         play_report.forget(tx, micros(now - timedelta(days=settings.play_report_days)))
     play_report.forget_beyond(tx, MOST)
+    thread.forget(tx, settings, now)
     snapshot.forget(tx, micros(now - timedelta(days=KEPT_DAYS)))
     storage.forget(tx, micros(now - timedelta(days=STORAGE_DAYS)))
     inventory.forget_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))

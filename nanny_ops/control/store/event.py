@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from sqlalchemy import ColumnElement, bindparam, delete, func, insert, select, text, update
+from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, text, update
 
 from nanny_ops.control.store.database import CHANNEL, PROCESS, Tx, oldest
 from nanny_ops.control.store.patch_tables import order_events
@@ -25,6 +25,14 @@ LAST = select(func.max(events.c.seq))
 BEHIND = select(*COLUMNS).where(events.c.seq > bindparam("seq")).order_by(events.c.seq).limit(bindparam("most"))
 BEHIND_OF = BEHIND.where(events.c.subject == bindparam("subject"))
 BOUNDS = select(select(func.min(events.c.seq)).scalar_subquery(), LAST.scalar_subquery())
+CHANGED = (
+    select(order_events.c.seq, order_events.c.order_id)
+    .add_columns(case((operations.c.kind == "run", operations.c.created_by), else_=operations.c.batch_id))
+    .select_from(order_events.outerjoin(operations, operations.c.id == order_events.c.order_id))
+    .where(order_events.c.seq > bindparam("seq"))
+    .order_by(order_events.c.seq)
+    .limit(bindparam("most"))
+)
 #: Bytes of output that one event is about at most.
 PIECE = 32 * 1024
 
@@ -173,11 +181,8 @@ def count_of_order(tx: Tx, order_id: str, seq: int, type_: str) -> int:
 
 
 def changed_orders(tx: Tx, seq: int, limit: int) -> list[tuple[int, str, str | None]]:
-    """Return which orders have events behind ``seq``: position, order and batch of each event."""
-    joined = order_events.outerjoin(operations, operations.c.id == order_events.c.order_id)
-    columns = select(order_events.c.seq, order_events.c.order_id, operations.c.batch_id).select_from(joined)
-    query = columns.where(order_events.c.seq > seq).order_by(order_events.c.seq).limit(limit)
-    return [(row.seq, row.order_id, row.batch_id) for row in tx.connection.execute(query)]
+    """Return which orders have events behind ``seq``: position, order, and its batch or for a run its owner."""
+    return [(row[0], row[1], row[2]) for row in tx.connection.execute(CHANGED, {"seq": seq, "most": limit})]
 
 
 def page(

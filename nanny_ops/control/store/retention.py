@@ -12,10 +12,11 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import patch_batches
 from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
 from nanny_ops.control.store.tables import operations, package_changes, patch_reports
+from nanny_ops.control.store.thread_tables import runs
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are an operation's own and go with it; whatever else names an operation keeps it.
-OWN = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts)
+OWN = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
 #: What columns are called that name an operation without being a key.
 NAMING = frozenset({"operation_id", "removed_by"})
 

@@ -20,6 +20,7 @@ from nanny_ops.control.store.play_report_tables import play_reports
 from nanny_ops.control.store.proxmox_tables import clusters
 from nanny_ops.control.store.rollout_tables import rollouts
 from nanny_ops.control.store.schedule_tables import schedules
+from nanny_ops.control.store.thread_tables import threads
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -28,6 +29,7 @@ MIGRATIONS = Path(__file__).parent / "migrations"
 #: Of all tables: whoever imports the modules of tables has all of them.
 METADATA, *_ = (
     clusters.metadata,
+    threads,
     llm_cache,
     notification_targets,
     identities,

@@ -1,0 +1,135 @@
+"""Server-sent events of runs. A reader is a position in the event log, so replay and live events take the same path."""
+
+import asyncio
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Annotated
+
+from fastapi import Depends, Header, Query, Request, Response
+from starlette.types import Receive, Scope, Send
+
+from nanny_ops.control.api.state import State, peer_of, reader, state_of
+from nanny_ops.control.api.streams import PING, Stream, body_of, disconnect
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import operation as operations
+from nanny_ops.control.store import run as store
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.run import RunEvent
+from nanny_ops.errors import NannyError, RateLimited, Unavailable
+from nanny_ops.protocol.operation import OPEN
+
+HEADERS = {"Cache-Control": "no-cache", "Connection": "keep-alive", "X-Accel-Buffering": "no"}
+RETRY = b"retry: 3000\n"
+#: Events read at once, open streams of one person, and seconds in which a reader must take what it is sent.
+PAGE, PER_PERSON, PATIENCE = 100, 100, 60.0
+
+
+async def _position(
+    header: Annotated[str, Header(alias="Last-Event-ID", max_length=1024)] = "",
+    last_event_id: Annotated[str, Query(max_length=1024, description="Continue after this event")] = "",
+) -> int | None:
+    # The header wins: an EventSource reconnects to its first address.
+    given = (header or last_event_id).strip()
+    return min(int(given), 2**62) if given.isascii() and given.isdigit() else None
+
+
+#: The last event that a client has seen, if it names one.
+Position = Annotated[int | None, Depends(_position)]
+
+
+def frame(record: object, seq: int = 0) -> bytes:
+    """Encode a record as an unnamed event, with an id unless ``seq`` is 0."""
+    head = f"id: {seq}\n" if seq else ""
+    return f"{head}data: {json.dumps(vars(record), separators=(',', ':'))}\n\n".encode()
+
+
+def comment(error: NannyError) -> bytes:
+    """Encode why a stream ends, for people; a client gets the error itself when it reconnects."""
+    return f": {error.operator_code} {' '.join(error.message.split())}\n\n".encode()
+
+
+def check_room(control: State, who: Person) -> None:
+    """Raise RateLimited if a person has too many open streams."""
+    if control.streams.owned(who.id) >= PER_PERSON:
+        raise RateLimited(f"You have {PER_PERSON} open streams; close one.", retry_after=60)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Feed:
+    """Which of a person's events a stream carries, and how it encodes them. The stream of an order ends with it."""
+
+    encode: Callable[[RunEvent], bytes]
+    opening: bytes = b""
+    encode_error: Callable[[NannyError], bytes] = comment
+    chat_id: str = ""
+    order_id: str = ""
+
+
+class RunStream(Response):
+    """Sends the events after a position as fast as the reader takes them, for as long as its token is valid."""
+
+    media_type = "text/event-stream"
+
+    def __init__(self, request: Request, who: Person, feed: Feed, position: int) -> None:
+        """Continue after ``position``."""
+        super().__init__(b"", headers=HEADERS)
+        del self.headers["content-length"]
+        self._request, self._control = request, state_of(request)
+        self._owner, self._feed, self._position = who.id, feed, position
+
+    async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
+        """Send until either side ends the stream; the run does not depend on it."""
+        streams = self._control.streams
+        stream = streams.open(peer_of(self._request), self._owner, None)
+        streams.follow(stream, self._owner, self._feed.order_id or self._owner)
+        gone = asyncio.ensure_future(disconnect(receive))
+        gone.add_done_callback(lambda _task: stream.close())
+        try:
+            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
+            await _put(send, self._feed.opening)
+            try:
+                await self._follow(stream, send)
+            except NannyError as error:
+                await _put(send, self._feed.encode_error(error))
+            await send({"type": "http.response.body", "body": b"", "more_body": False})
+        except TimeoutError:  # the reader takes nothing; it may come back with its last id
+            return
+        finally:
+            gone.cancel()
+            streams.forget(stream)
+
+    async def _follow(self, stream: Stream, send: Send) -> None:
+        while True:
+            stream.ready.clear()
+            who = await reader(self._request)
+            if stream.closed:
+                raise Unavailable("The control plane has closed the stream; reconnect to continue.")
+            found, self._position, has_ended = await self._control.database.read(self._read)
+            data = b"".join(self._feed.encode(event) for event in found if event.teams.issubset(who.teams))
+            heartbeat = PING if stream.waiting else b""
+            stream.waiting.clear()
+            await _put(send, data or heartbeat)
+            if len(found) < PAGE:
+                if has_ended:
+                    return
+                await stream.ready.wait()
+
+    def _read(self, tx: Tx) -> tuple[list[RunEvent], int, bool]:
+        """Return new events, the position after them, and whether the feed's order has ended."""
+        feed, has_ended = self._feed, False
+        # Both before the events: on PostgreSQL each statement sees later commits.
+        if feed.order_id:
+            order = operations.find(tx, feed.order_id)
+            has_ended = order is None or order.status not in OPEN
+        end = events.last_order_seq(tx)
+        found = store.events_after(tx, self._position, PAGE, self._owner, chat_id=feed.chat_id, order_id=feed.order_id)
+        last = found[-1].seq if found else 0
+        return found, last if len(found) == PAGE else max(last, end), has_ended
+
+
+async def _put(send: Send, data: bytes) -> None:
+    if data:
+        async with asyncio.timeout(PATIENCE):
+            await send(body_of(data))

@@ -1,0 +1,122 @@
+"""Performs a run as a job. Each step's result is committed with its event, so a restart continues at the next step."""
+
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any
+
+from msgspec import convert, to_builtins
+
+from nanny_ops.control.assistant import supervisor
+from nanny_ops.control.assistant.run_state import STEPS, Context, Memory, RunState
+from nanny_ops.control.services import audit
+from nanny_ops.control.services import run as service
+from nanny_ops.control.services.job import Job
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import run as store
+from nanny_ops.control.store import thread as threads
+from nanny_ops.control.store.audit_actor import CALLER
+from nanny_ops.control.store.database import Tx
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.run import STEP_FINISHED, STEP_STARTED
+
+#: What people are told while a step runs.
+ACTIVITIES = {
+    "triage": "Reading the question",
+    "data": "Collecting data",
+    "optimization": "Computing recommendations",
+    "actions": "Planning actions",
+    "report": "Writing the answer",
+}
+NUMBERS = {step: number for number, step in enumerate(STEPS, 1)}
+
+
+async def perform(job: Job) -> dict[str, Any]:
+    """Run the unfinished steps; return what the team may see of the run."""
+    recorder = Recorder(job)
+    # Only the question and the answer wait for the disk: a step that a power cut undoes is repeated.
+    state, person = await job.write(recorder.resume, durable=False)
+    CALLER.set(audit.caller(person, "", job.order.id))
+    context = Context(
+        database=job.database,
+        settings=job.settings,
+        clock=job.clock,
+        person=person,
+        run_id=job.order.id,
+        models=job.models,
+    )
+    while step := state.next_step:
+        state = await supervisor.advance(replace(context, person=person), state, partial(recorder.emit, step))
+        person = await job.write(partial(recorder.finish_step, step=step, state=state), durable=False)
+    return {"steps": len(STEPS), "skipped": sum(map(state.skips, STEPS)), "tokens": state.tokens}
+
+
+@dataclass
+class Recorder:
+    """Stores a run's state and events; a step that is repeated after a restart logs nothing twice."""
+
+    job: Job
+    _logged: set[tuple[Any, ...]] = field(default_factory=set)
+
+    def resume(self, tx: Tx) -> tuple[RunState, Person]:
+        """Start the first unfinished step; return the state and who asks. Raises Forbidden."""
+        order = self.job.order
+        if order.lease_token > 1:
+            earlier = events.of_order(tx, order.id, 0, service.MOST_EVENTS)
+            self._logged = {_identity(event.type, event.data) for event in earlier}
+        state = convert(store.get_state(tx, order.id), RunState)
+        if state.results.triage is None and (thread := threads.find(tx, store.get(tx, order.id).thread_id)):
+            about = {"investigation_id": str(thread.metadata.get("investigation_id", ""))[:64]}
+            remembered = {name: value for name, value in thread.memory.items() if value}
+            state = replace(state, memory=convert(about | remembered, Memory))
+        self._start_step(tx, state)
+        return state, service.asker(tx, order)
+
+    async def emit(self, step: str, type_: str, data: dict[str, Any]) -> None:
+        """Log an event of a step."""
+        await self.job.write(lambda tx: self._log(tx, type_, {**data, "number": NUMBERS[step]}), durable=False)
+
+    def finish_step(self, tx: Tx, step: str, state: RunState) -> Person:
+        """Store a step's result and start the next; return who asks, with their current rights. Raises Forbidden."""
+        status = getattr(getattr(state.results, step), "status", "completed")
+        self._log(tx, STEP_FINISHED, _step(step, status, NUMBERS[step]))
+        store.change(tx, self.job.order.id, step=NUMBERS[step], state=to_builtins(state), answer=_answer(state))
+        self._start_step(tx, state)
+        return service.asker(tx, self.job.order)
+
+    def _start_step(self, tx: Tx, state: RunState) -> None:
+        if step := state.next_step:
+            status = "skipped" if state.skips(step) else "processing"
+            self._log(tx, STEP_STARTED, _step(step, status, NUMBERS[step] - 1))
+            store.change(tx, self.job.order.id, sub_agent=STEPS[step])
+
+    def _log(self, tx: Tx, type_: str, data: dict[str, Any]) -> None:
+        if _identity(type_, data) not in self._logged:
+            events.emit(tx, self.job.order, type_, to_builtins(data), micros(self.job.clock()))
+
+
+def _identity(type_: str, data: dict[str, Any]) -> tuple[Any, ...]:
+    return type_, data.get("number"), data.get("tool_call_id") or data.get("message")
+
+
+def _step(step: str, status: str, finished: int) -> dict[str, Any]:
+    return {
+        "step": step,
+        "number": NUMBERS[step],
+        "sub_agent_name": STEPS[step],
+        "status": status,
+        "message": ACTIVITIES[step] if status == "processing" else f"{ACTIVITIES[step]}: {status}",
+        "progress": 100 * finished // len(STEPS),
+    }
+
+
+def _answer(state: RunState) -> dict[str, Any]:
+    if state.results.report is None:
+        return {}
+    return {
+        "content": state.results.report.markdown,
+        "tools_used": state.tools_used,
+        "result": supervisor.completed_result(state),
+        "actions": to_builtins(state.pending_actions),
+        "memory": to_builtins(state.memory),
+    }
