@@ -1,0 +1,144 @@
+"""Drain orders: the steps of a node's maintenance that read the cluster, move guests away and bring them back."""
+
+import re
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
+
+from annotated_types import Ge, Le, MaxLen
+
+from nanny_ops.protocol.order import OrderResult
+
+#: Limits of one order: guests, concurrent migrations and seconds.
+MOST_GUESTS, MOST_PARALLEL, LONGEST_TIMEOUT = 2000, 16, 86_400
+#: Characters of a gate's reason.
+REASON_CAP = 1000
+NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,62}")
+
+DrainAction = Literal["check", "evacuate", "restore"]
+GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests"]
+#: ``waiting`` and ``unknown`` may pass by themselves; ``failed`` needs a person.
+GateState = Literal["ok", "waiting", "unknown", "failed"]
+Name = Annotated[str, MaxLen(255)]
+Names = Annotated[list[Name], MaxLen(4096)]
+Amount = Annotated[int, Ge(0), Le(2**62)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class GuestMove:
+    """Migrate a guest of the agent's node to ``target``."""
+
+    vmid: int
+    target: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrainSpec:
+    """What a drain order does; ``restore`` undoes only what ``evacuate`` did for the same maintenance."""
+
+    action: DrainAction
+    maintenance_id: str
+    #: For ``check`` guests to report wherever they are; for ``evacuate`` all guests that run on the node; for
+    #: ``restore`` those to start because the reboot stopped them.
+    guests: list[int] = field(default_factory=list)
+    moves: list[GuestMove] = field(default_factory=list)
+    parallel: int = 1
+    timeout_seconds: int = 600
+
+
+@dataclass(frozen=True, kw_only=True)
+class Gate:
+    """A condition that must hold before the maintenance goes on."""
+
+    name: GateName
+    state: GateState = "ok"
+    reason: Annotated[str, MaxLen(REASON_CAP)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Votes:
+    """Votes of corosync, including a QDevice: configured, present, needed for quorum, and those of this node."""
+
+    expected: Amount
+    total: Amount
+    needed: Amount
+    own: Amount
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrainPeer:
+    """Another node that is online; sizes in bytes, ``storages`` with the free space of each available one."""
+
+    name: Name
+    cpus: Amount
+    memory: Amount
+    memory_used: Amount
+    storages: dict[Name, Amount] = field(default_factory=dict)
+    #: Bridges of the drained node that this one lacks.
+    missing_bridges: Names = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrainDisk:
+    """A volume of a guest; ``size`` in bytes."""
+
+    volume: Name
+    storage: Name
+    size: Amount
+    shared: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrainGuest:
+    """A guest; the fields from ``disks`` on are only read for running guests of the agent's node."""
+
+    vmid: Amount
+    kind: Literal["lxc", "qemu"]
+    name: Name = ""
+    node: Name
+    running: bool
+    ha: bool = False
+    lock: Name = ""
+    cpus: Amount = 0
+    memory: Amount = 0
+    disks: Annotated[list[DrainDisk], MaxLen(1024)] = field(default_factory=list)
+    bridges: Names = field(default_factory=list)
+    #: Keys of its configuration that tie it to the node: passed-through devices, bind mounts, local ISO images.
+    local_resources: Names = field(default_factory=list)
+    #: Nodes to which its disks are replicated.
+    replicas: Names = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterReading:
+    """A cluster as one node sees it now; ``votes`` is null for a standalone node."""
+
+    node: Name
+    votes: Votes | None
+    gates: Annotated[list[Gate], MaxLen(16)]
+    peers: Annotated[list[DrainPeer], MaxLen(256)]
+    guests: Annotated[list[DrainGuest], MaxLen(2 * MOST_GUESTS)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class DrainResult(OrderResult):
+    """The result of a drain order; a successful ``check`` has a reading."""
+
+    reading: ClusterReading | None = None
+
+
+def gate(name: GateName, problems: list[str], state: GateState = "waiting") -> Gate:
+    """Return a gate that is ok without problems, and otherwise has this state."""
+    reason = " ".join(problems)
+    shown = reason if len(reason) <= REASON_CAP else f"{reason[: REASON_CAP - 3]}..."
+    return Gate(name=name, state=state if problems else "ok", reason=shown)
+
+
+def spec_problem(spec: DrainSpec) -> str:
+    """Return why a spec is malformed; "" if it is not."""
+    if not 1 <= spec.parallel <= MOST_PARALLEL or not 1 <= spec.timeout_seconds <= LONGEST_TIMEOUT:
+        return "The concurrency or the time limit is out of bounds."
+    if max(len(spec.guests), len(spec.moves)) > MOST_GUESTS or not 1 <= len(spec.maintenance_id) <= 64:
+        return "The order has too many guests or names no maintenance."
+    if any(move.vmid not in spec.guests or not NODE_NAME.fullmatch(move.target) for move in spec.moves):
+        return "A migration names an invalid guest or node."
+    return ""

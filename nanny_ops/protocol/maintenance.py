@@ -1,0 +1,113 @@
+"""Maintenance of Proxmox VE nodes: one after the other is drained, patched, rebooted and given its guests back."""
+
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
+
+from annotated_types import Ge, Le, MaxLen, MinLen
+
+from nanny_ops.protocol import drain, reboot
+from nanny_ops.protocol.drain import Gate
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.rollout import RebootRule
+
+MaintenanceState = Literal["running", "paused", "halted", "aborting", "completed", "aborted", "failed"]
+MaintenanceAction = Literal["pause", "resume", "abort"]
+NodeState = Literal["pending", "running", "done", "skipped", "failed"]
+NodeStep = Literal["plan", "scan", "check", "evacuate", "confirm", "patch", "reboot", "settle", "restore", "verify"]
+#: ``stay``: it goes down with the node's reboot. ``blocked``: it can neither move nor stay.
+Method = Literal["live", "restart", "ha", "stay", "blocked"]
+FINAL_STATES = frozenset({"completed", "aborted", "failed"})
+MOST_NODES = 128
+RebootTimeout = Annotated[int, Ge(reboot.SHORTEST_TIMEOUT), Le(reboot.LONGEST_TIMEOUT)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class MaintenanceOptions:
+    """How nodes are drained; by default no guest is interrupted and no disk is copied."""
+
+    #: Concurrent migrations; containers move one at a time.
+    parallel: Annotated[int, Ge(1), Le(drain.MOST_PARALLEL)] = 2
+    #: Allow containers to be shut down, moved and started.
+    restart_containers: bool = False
+    #: Allow disks on local storage to be copied to another node and back.
+    with_local_disks: bool = False
+    #: Let guests that cannot move stay; a reboot stops them, and they are started again.
+    allow_downtime: bool = False
+    #: How long a gate or an agent is waited for before the maintenance halts.
+    wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
+    #: Time limit for moving the guests of one node, each way.
+    migration_timeout_seconds: Annotated[int, Ge(30), Le(drain.LONGEST_TIMEOUT)] = 7200
+
+
+@dataclass(frozen=True, kw_only=True)
+class MaintenanceRequest(MaintenanceOptions):
+    """A request for a maintenance; with the policy's mode ``dry-run`` it only makes the plan."""
+
+    #: Names of nodes or IDs of their agents, in order.
+    nodes: Annotated[list[Annotated[str, MinLen(1), MaxLen(255)]], MinLen(1), MaxLen(MOST_NODES)]
+    policy: PatchTerms
+    reboot: RebootRule = "if-required"
+    reboot_timeout_seconds: RebootTimeout = 900
+    #: Nothing begins that is expected to end after this time, in ISO 8601.
+    until: Annotated[str, MaxLen(64)] = ""
+    team_id: Annotated[str, MaxLen(64)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class GuestPlacement:
+    """What happens to a running guest; for the method ``ha`` the HA manager may choose another ``target``."""
+
+    vmid: int
+    kind: str
+    name: str
+    method: Method
+    target: str = ""
+    local_disks: list[str] = field(default_factory=list)
+    #: Memory and local disks that a migration copies.
+    transfer_bytes: int = 0
+    #: The node on which it was last seen; empty if it was destroyed.
+    location: str = ""
+    reason: str = ""
+
+
+@dataclass(kw_only=True)
+class MaintenanceNode:
+    """The plan and the progress of one node."""
+
+    name: str
+    agent_id: str
+    state: NodeState = "pending"
+    step: NodeStep = "plan"
+    reason: str = ""
+    gates: list[Gate] = field(default_factory=list)
+    guests: list[GuestPlacement] = field(default_factory=list)
+    #: Pending packages, or those installed once ``patched``; both are null while unknown.
+    package_count: int | None = None
+    reboot_required: bool | None = None
+    estimate_seconds: int = 0
+    #: True from the first change until the guests are back and the gates have passed.
+    drained: bool = False
+    patched: bool = False
+    rebooted: bool = False
+    #: The ID of the last order of each step.
+    orders: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Maintenance:
+    """A maintenance; ``status`` and ``outcome`` are those of its order."""
+
+    id: str
+    team_id: str
+    state: MaintenanceState
+    status: str
+    outcome: str | None
+    reason: str
+    request: MaintenanceRequest
+    schedule_id: str
+    nodes: list[MaintenanceNode]
+    #: What its state allows.
+    actions: list[MaintenanceAction]
+    created_by: str
+    created_at: str
+    finished_at: str | None
