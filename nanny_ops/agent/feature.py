@@ -3,6 +3,7 @@
 from typing import get_args
 
 from nanny_ops.protocol.feature import (
+    DRY_RUN_PROBES,
     HOOKS,
     PROBES,
     PROTECTION,
@@ -20,6 +21,7 @@ ANNOUNCED: tuple[str, ...] = (
     PROTECTION,
     HOOKS,
     PROBES,
+    DRY_RUN_PROBES,
     START_STOPPED,
     QEMU,
     QUESTIONS,

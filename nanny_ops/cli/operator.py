@@ -29,6 +29,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Patching": {
         "pending": ("nanny_ops.cli.upkeep", "Pending updates and restarts."),
         "patch": ("nanny_ops.cli.patch", "Patch hosts and guests."),
+        "rollout": ("nanny_ops.cli.rollout", "Patch many targets ring by ring."),
         "order": ("nanny_ops.cli.order", "Orders of every kind: patches, reboots and others."),
         "hold": ("nanny_ops.cli.exception", "Hold packages back."),
         "reboot": ("nanny_ops.cli.reboot", "Reboot hosts and guests."),

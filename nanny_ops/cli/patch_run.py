@@ -149,7 +149,7 @@ class Typed:
 def run(**given: Any) -> None:
     """Order a dry run, or with --apply an update, on one target or a selection."""
     typed = Typed(**given)
-    order, select, less = _order(typed), _select(typed), _less(typed)
+    order, select, less = parse(typed)
     if not (typed.every or typed.preview or less) and _is_single(select, typed.guest):
         guest = typed.guest or str((select.get("vmids") or [""])[0])
         bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
@@ -174,6 +174,11 @@ run.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
     ]
 )
 run.__annotations__ = HINTS
+
+
+def parse(typed: Typed) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
+    """Return the terms of the order, the selection and the exclusion. Raises SettingsError."""
+    return _order(typed), _select(typed), _less(typed)
 
 
 def _order(typed: Typed) -> dict[str, Any]:

@@ -17,6 +17,7 @@ LISTS = {
     "patch": "patches",
     "batch": "patch-batches",
     "reboot": "reboots",
+    "rollout": "rollouts",
     "inv": "investigations",
     "update": "updates",
     "exception": "package-exceptions",

@@ -25,6 +25,7 @@ from nanny_ops.client.patch import PatchCalls
 from nanny_ops.client.playbook import PlaybookCalls
 from nanny_ops.client.reboot import RebootCalls
 from nanny_ops.client.response import decode
+from nanny_ops.client.rollout import RolloutCalls
 from nanny_ops.client.script import ScriptCalls
 from nanny_ops.client.snapshot import SnapshotCalls
 from nanny_ops.client.team import TeamCalls
@@ -58,6 +59,7 @@ class Client(
     PatchCalls,
     PlaybookCalls,
     RebootCalls,
+    RolloutCalls,
     ScriptCalls,
     SnapshotCalls,
     TeamCalls,

@@ -16,7 +16,7 @@ from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, VerbR
 from nanny_ops.machine import atomic_file, boot, boot_marker, pending_start
 from nanny_ops.machine.pending_start import PendingStart
 from nanny_ops.machine.procedure.journal import Journal
-from nanny_ops.machine.proxmox import power
+from nanny_ops.machine.proxmox import power, quorum
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
@@ -99,6 +99,12 @@ class RebootRun:
         atomic_file.replace(self._started, boot.identity().encode())
 
     def _reboot_host(self) -> None:
+        if self.job.keep_quorum:
+            try:
+                quorum.demand_spare_votes(Pvesh(self.run, self.environ))
+            except ProxmoxError as error:
+                self.problem = f"{error.message} Nothing was begun."
+                return
         self._begin()
         argv = ["systemctl", "reboot", f"--message=nanny-ops: {_shown(self.job)}"]
         try:

@@ -174,6 +174,8 @@ class RebootJob:
     #: Seconds from its beginning within which the target must have started again.
     timeout_seconds: int
     claim: str = ""
+    #: Whether a node refuses the reboot if its cluster would lose quorum.
+    keep_quorum: bool = False
     #: Whether a container may be killed that has not shut down in time.
     force: bool = False
     guest: Literal["lxc", "qemu"] = "lxc"

@@ -34,6 +34,8 @@ class HaEntry:
     node: Word = ""
     state: Word = ""
     status: Text = ""
+    #: The HA group of a service, or since Proxmox VE 9 the HA rules that name it.
+    groups: Annotated[list[Word], MaxLen(64)] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -18,6 +18,8 @@ PROTECTION = "protection"
 HOOKS = "hooks"
 #: Runs probes after a patch, after a bake time.
 PROBES = "probes"
+#: Runs probes in a dry run, with which a rollout checks a target after a reboot or the bake time.
+DRY_RUN_PROBES = "dry-run-probes"
 #: Starts a stopped guest for the order and stops it again.
 START_STOPPED = "start-stopped"
 #: Patches VMs through the QEMU guest agent.
@@ -44,6 +46,7 @@ FEATURES: dict[str, str] = {
     PROTECTION: "protect",
     HOOKS: "hooks",
     PROBES: "probes and bake_seconds",
+    DRY_RUN_PROBES: "probes of a rollout after a reboot or the bake time",
     START_STOPPED: "start_stopped",
     QEMU: "virtual machines",
     REBOOT: "reboots",

@@ -86,6 +86,8 @@ class PatchRecord(PatchOptions):
     status: str = "pending"
     #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``; empty from older control planes, which do not support VMs.
     target: str = ""
+    #: Whether a dry run also makes the probes unit, tcp, http and load, and reports them with the stage ``before``.
+    dry_run_probes: bool = False
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
 

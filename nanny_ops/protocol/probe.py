@@ -6,6 +6,8 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le, MaxLen
 
 ProbeKind = Literal["unit", "tcp", "http", "command", "load", "services"]
+#: Probes that a dry run may make: they change nothing and need no earlier result.
+STATELESS = frozenset({"unit", "tcp", "http", "load"})
 #: Maximum time limit of a probe in seconds, and maximum number of probes of a target.
 LONGEST_LOOK, MOST_PROBES = 600, 64
 

@@ -47,6 +47,8 @@ class RebootRecord:
     error_message: str
     #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``.
     target: str = ""
+    #: Whether a node refuses the reboot if its cluster would lose quorum.
+    keep_quorum: bool = False
     #: Time until which it must have started.
     expires_at: str = ""
     #: Whether a container may be killed that does not shut down in time.

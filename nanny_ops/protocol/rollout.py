@@ -1,6 +1,6 @@
 """Rollouts: patches and reboots of many targets, ring by ring."""
 
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
@@ -73,6 +73,14 @@ class RolloutTerms:
     wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
     reboot_timeout_seconds: Annotated[int, Ge(SHORTEST_TIMEOUT), Le(LONGEST_TIMEOUT)] = 900
 
+    def describe_policy(self) -> list[str]:
+        """Return the mode, the reboot rule and each option that differs from its default, for people."""
+        usual, found = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
+        for name, value in asdict(self.policy).items():
+            if value != usual[name]:
+                found.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
+        return found
+
 
 @dataclass(frozen=True, kw_only=True)
 class RolloutRequest(RolloutTerms):
@@ -140,6 +148,24 @@ class RolloutPlan:
     #: For the targets that are not done; the end is null if they fit into no known window.
     estimate_seconds: int
     estimated_end: str | None
+
+    def packages(self) -> dict[PlannedPackage, list[str]]:
+        """Return each package change with the names of its targets, security updates first."""
+        found: dict[PlannedPackage, list[str]] = {}
+        for target in (target for ring in self.rings for target in ring.targets):
+            for package in target.packages or ():
+                found.setdefault(package, []).append(target.name)
+        return dict(sorted(found.items(), key=lambda item: (not item[0].security, item[0].name)))
+
+    def warnings(self) -> dict[str, list[str]]:
+        """Return each gap in protection or knowledge, and each other warning, with the names of its targets."""
+        found: dict[str, list[str]] = {}
+        for target in (target for ring in self.rings for target in ring.targets):
+            unknown = target.packages is None and self.request.policy.mode == "apply"
+            unseen = "No dry run is known, so all pending updates are installed." if unknown else ""
+            for text in filter(None, (target.protection_gap, target.warning, unseen)):
+                found.setdefault(text, []).append(target.name)
+        return found
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -211,3 +237,9 @@ class Rollout:
     created_at: str
     started_at: str | None
     finished_at: str | None
+
+
+def _describe(value: object) -> str:
+    if isinstance(value, dict):
+        return "(" + " ".join(f"{key}={_describe(item)}" for key, item in value.items() if item and item != "/") + ")"
+    return " ".join(map(_describe, value)) if isinstance(value, list) else str(value)

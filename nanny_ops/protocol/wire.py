@@ -56,6 +56,7 @@ from nanny_ops.protocol.reboot import (
     RebootRequest,
 )
 from nanny_ops.protocol.release import Release
+from nanny_ops.protocol.rollout import PlanApprovalRequest, Rollout, RolloutPlan, RolloutRequest, RolloutTarget
 from nanny_ops.protocol.signature import (
     Endorsement,
     ScriptSignature,
@@ -85,6 +86,8 @@ COMMANDS = (DeviceAuthStart, Authorize, Deny, Register, RegisterWithToken, Refre
 REQUESTS = (
     PatchRequest,
     BatchRequest,
+    RolloutRequest,
+    PlanApprovalRequest,
     ExceptionRequest,
     PlaybookRunRequest,
     PlayReportRequest,
@@ -150,6 +153,9 @@ ANSWERS = (
     ScriptDigest,
     PatchOperation,
     PatchBatch,
+    Rollout,
+    RolloutPlan,
+    RolloutTarget,
     PackageException,
     Playbook,
     PlaybookRun,

@@ -22,6 +22,7 @@ from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.patch import LONGEST_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, SNAPSHOT_KEEP, Hook
+from nanny_ops.protocol.probe import STATELESS
 
 log = logging.getLogger(__name__)
 #: Seconds for the steps around a script but its hooks, and for a backup or snapshot and the way back to it.
@@ -84,7 +85,7 @@ class Patch(JobOperation[PatchRecord]):
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the seconds that a job may take around its script, at most."""
-        if record.mode == "dry-run" and not record.start_stopped:
+        if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
             return 0
         protection = PROTECTION if record.protect != "none" else 0
         return record.bake_seconds + sum(hook.timeout_seconds for hook in record.hooks) + STEPS + protection
@@ -176,7 +177,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         start_stopped=record.start_stopped,
         bake_seconds=0 if dry else record.bake_seconds,
         hooks=[] if dry else [await _hook(hook, record, scripts, target) for hook in record.hooks],
-        probes=[] if dry else record.probes,
+        probes=[probe for probe in record.probes if not dry or (record.dry_run_probes and probe.kind in STATELESS)],
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
     )

@@ -25,6 +25,7 @@ class Reboot(JobOperation[RebootRecord]):
             guest=guest_of(order),
             reason=record.reason,
             timeout_seconds=min(max(SHORTEST_TIMEOUT, record.timeout_seconds), LONGEST_TIMEOUT),
+            keep_quorum=record.keep_quorum,
             force=record.force,
         )
 

@@ -21,6 +21,7 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "order": ("/api/orders",),
     "patch": ("/api/patches",),
     "patch_batch": ("/api/patch-batches",),
+    "rollout": ("/api/rollouts",),
     "script": ("/api/patches", "/api/scripts"),
     "signature": ("/api/patches", "/api/scripts", "/api/signing-keys"),
     "reboot": ("/api/reboots",),

@@ -12,10 +12,14 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN
 
 
+def lock(tx: Tx, team_id: str) -> None:
+    """Keep other control planes from deciding for a team's parent orders, which share services and clusters."""
+    locks.lock_target(tx, team_id, "parent orders")
+
+
 def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> Operation | None:
     """Take one step of a parent order; return the order if that ended it."""
-    # Parent orders of a team share services and clusters, so two control planes must not decide for them at once.
-    locks.lock_target(tx, team_id, "parent orders")
+    lock(tx, team_id)
     wakeup.clear(tx, order_id)
     parent = store.get(tx, order_id, None, [team_id])
     if parent is None or parent.status not in OPEN:

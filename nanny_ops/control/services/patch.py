@@ -102,6 +102,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             lxc_id=operation.target.replace(":", "-") if operation.target.startswith("lxc:") else "",
             vmid=str(operation.vmid or ""),
             target=operation.target,
+            dry_run_probes=spec.get("dry_run_probes", False),
             holds=options.holds(spec),
             **options.restored(spec),
             exclude=options.excluded(spec),

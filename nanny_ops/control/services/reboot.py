@@ -88,6 +88,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             acknowledged_at=stamp_micros(operation.started_at) or "",
             completed_at=stamp_micros(operation.finished_at) or "",
             error_message=operation.reason,
+            keep_quorum=operation.request.get("keep_quorum", False),
             force=operation.request.get("force", False),
         )
 

@@ -18,6 +18,7 @@ from nanny_ops.machine.run import TAIL, Done
 from nanny_ops.machine.script_run import UNREACHABLE, Verdict
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.probe import STATELESS
 
 SCRIPT = "script"
 #: Outcomes of a script that changed packages, all or in part; post hooks and probes run after these.
@@ -99,7 +100,9 @@ class Workflow:
         context.journal.note(ready=True)
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
             self._step(hook.step_name(number), partial(hook.run, context, number))
-        if context.plan.probes and not context.job.dry_run:
+        if context.plan.probes and (
+            not context.job.dry_run or {item.kind for item in context.plan.probes} <= STATELESS
+        ):
             self._step("baseline", lambda: probe.baseline(context))
 
     def _step(self, name: str, work: Callable[[], str]) -> None:

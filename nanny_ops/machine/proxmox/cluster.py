@@ -33,7 +33,13 @@ def jobs(entries: Sequence[Entry]) -> list[Body]:
     return sorted(found, key=lambda item: str(item["id"]))[:1024]
 
 
-def ha(entries: Sequence[Entry]) -> list[Body]:
+def _ha_groups(entry: Entry, rules: Sequence[Entry]) -> list[str]:
+    enabled = (rule for rule in rules if not rule.get("disable"))
+    names = [rule.get("rule") for rule in enabled if entry.get("sid") in str(rule.get("resources")).split(",")]
+    return sorted(str(name)[:255] for name in (entry.get("group"), *names) if name)[:64]
+
+
+def ha(entries: Sequence[Entry], rules: Sequence[Entry] = ()) -> list[Body]:
     """Return the entries of the HA status; without managed resources only quorum is listed."""
     found = [
         {
@@ -42,6 +48,7 @@ def ha(entries: Sequence[Entry]) -> list[Body]:
             "node": str(entry.get("node") or ""),
             "state": str(entry.get("state") or entry.get("armed-state") or ""),
             "status": str(entry.get("status") or "")[:4096],
+            **({"groups": groups} if (groups := _ha_groups(entry, rules)) else {}),
         }
         for entry in entries
     ]

@@ -105,6 +105,13 @@ def _backups(get: Get, subject: Subject) -> dict[str, Any]:
     return {str(vmid): storage for vmid, storage in guest.newest_backups(found).items()}
 
 
+def _ha(get: Get, _subject: Subject) -> dict[str, Any]:
+    entries = get("cluster/ha/status/current") or []
+    # Only Proxmox VE 9 has rules, and only there do services have ``failback``.
+    rules = get("cluster/ha/rules") if any("failback" in entry for entry in entries) else None
+    return {"ha": cluster.ha(entries, rules or [])}
+
+
 def _uncovered(get: Get, _: Subject) -> dict[str, Any]:
     return {"vmids": sorted(int(guest["vmid"]) for guest in get("cluster/backup-info/not-backed-up") or [])}
 
@@ -186,7 +193,7 @@ GUEST: tuple[Section, ...] = (
 )
 CLUSTER: tuple[Section, ...] = (
     Section("cluster.jobs", HOUR, lambda get, _: {"jobs": cluster.jobs(get("cluster/backup") or [])}, "/", AUDIT),
-    Section("cluster.ha", 0.0, lambda get, _: {"ha": cluster.ha(get("cluster/ha/status/current") or [])}, "/", AUDIT),
+    Section("cluster.ha", 0.0, _ha, "/", AUDIT),
     Section(
         "cluster.ceph",
         0.0,

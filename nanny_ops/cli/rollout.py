@@ -1,0 +1,141 @@
+"""``nanny-ops rollout``: patch many targets ring by ring."""
+
+import uuid
+from dataclasses import asdict
+from typing import Annotated, Any, get_args
+
+import typer
+
+from nanny_ops.cli import exit_code, prompt, rollout_view
+from nanny_ops.cli.choice import choice
+from nanny_ops.cli.command_group import Noun
+from nanny_ops.cli.credential import connect
+from nanny_ops.cli.patch_batch import came_to
+from nanny_ops.cli.rollout_terms import to_terms, with_terms
+from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.table import AsJson, Column, Limit, age, show
+from nanny_ops.client import Client
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.rollout import MOST_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
+
+app = Noun("Patch many targets ring by ring.")
+COLUMNS: dict[str, Column] = {
+    "rollout": "id",
+    "name": "name",
+    "state": "state",
+    "targets": ("counts", came_to),
+    "created": ("created_at", age),
+}
+ACTIONS: dict[RolloutAction, str] = {
+    "pause": "Start nothing more until it is resumed.",
+    "halt": "Stop it as a failed ring does, with its alert.",
+    "resume": "Continue; the failures that halted it are accepted.",
+    "retry": "Try the failed and missed targets again.",
+    "skip-ring": "Skip the rest of the current ring and its bake time.",
+    "abort": "End it for good; running orders finish.",
+}
+Key = Annotated[str, whole_id("ROLLOUT", "rollouts")]
+Title = Annotated[str, typer.Argument(metavar="[NAME]", help="A name for the rollout.")]
+Window = Annotated[str, typer.Option(help="Work only in this window.")]
+Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).")]
+Hash = Annotated[str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.")]
+Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or halts.")]
+
+
+@app.command("plan")
+@with_terms
+def plan(title: Title = "", window: Window = "", until: Until = "", as_json: AsJson = False, **given: Any) -> None:
+    """Show what 'rollout start' would do with the same options."""
+    request = to_terms(given) | {"name": title, "window": window, "until": until}
+    with connect() as client:
+        rollout_view.show_plan(client.plan_rollout(request), as_json=as_json)
+
+
+@app.command("start")
+@with_terms
+def start(
+    title: Title = "",
+    window: Window = "",
+    until: Until = "",
+    plan_hash: Hash = "",
+    watch: Watch = False,
+    as_json: AsJson = False,
+    **given: Any,
+) -> None:
+    """Start a rollout of dry runs, or with --apply of updates."""
+    request = to_terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
+    with connect() as client:
+        _report(client, client.start_rollout(request, key=str(uuid.uuid4())), watch=watch, as_json=as_json)
+
+
+@app.command("list")
+def list_rollouts(
+    state: Annotated[str, choice(get_args(RolloutState), "Only in this state")] = "",
+    name: Annotated[str, typer.Option(help="Only with this name, or of this schedule.")] = "",
+    as_json: AsJson = False,
+    limit: Limit = 50,
+) -> None:
+    """List rollouts, newest first."""
+    with connect() as client:
+        show([asdict(rollout) for rollout in client.rollouts(limit, state=state, name=name)], COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_rollout(
+    rollout: Key,
+    its_plan: Annotated[bool, typer.Option("--plan", help="Show its plan.")] = False,
+    watch: Watch = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show a rollout with its rings and failures."""
+    with connect() as client:
+        if its_plan:
+            rollout_view.show_plan(client.rollout_plan(rollout), as_json=as_json)
+        else:
+            _report(client, client.rollout(rollout), watch=watch, as_json=as_json)
+
+
+@app.command("targets")
+def list_targets(
+    rollout: Key,
+    state: Annotated[str, choice(get_args(TargetState), "Only in this state")] = "",
+    as_json: AsJson = False,
+    limit: Limit = MOST_TARGETS,
+) -> None:
+    """List the targets of a rollout."""
+    with connect() as client:
+        targets = client.rollout_targets(rollout, limit, state=state)
+        if as_json:
+            show([asdict(target) for target in targets], {}, as_json=True)
+        else:
+            rollout_view.show_targets(client.rollout(rollout), targets)
+
+
+@app.command("approve")
+def approve(rollout: Key, plan_hash: Hash = "", watch: Watch = False, as_json: AsJson = False) -> None:
+    """Approve a plan; without --plan it is shown first."""
+    if as_json and not plan_hash:
+        raise SettingsError("With --json give --plan HASH; 'nanny-ops rollout show ROLLOUT --plan' shows it.")
+    with connect() as client:
+        if not plan_hash:
+            shown = client.rollout_plan(rollout)
+            rollout_view.show_plan(shown, as_json=False)
+            if not prompt.confirm("Approve this plan?", f"--plan {shown.hash[:12]}"):
+                raise typer.Exit(exit_code.FAILED)
+            plan_hash = shown.hash
+        _report(client, client.approve_rollout(rollout, plan_hash), watch=watch, as_json=as_json)
+
+
+def _report(client: Client, rollout: Rollout, *, watch: bool, as_json: bool) -> None:
+    (rollout_view.follow if watch else rollout_view.show_rollout)(client, rollout, as_json=as_json)
+
+
+def _add_action(action: RolloutAction) -> None:
+    @app.command(action, help=ACTIONS[action])
+    def steer(rollout: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+        with connect() as client:
+            _report(client, client.steer_rollout(rollout, action), watch=watch, as_json=as_json)
+
+
+for _action in ACTIONS:
+    _add_action(_action)

@@ -1,0 +1,98 @@
+"""The options that say what a rollout does: those of ``patch run``, with rings, reboots and approvals."""
+
+import inspect
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields
+from typing import Annotated, Any, get_args, get_type_hints
+
+import typer
+
+from nanny_ops.cli import patch_choice, patch_run
+from nanny_ops.cli.choice import choice
+from nanny_ops.cli.duration import parse_duration
+from nanny_ops.cli.patch_run import Words
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.rollout import RebootRule
+
+PANEL = "Rollout"
+#: Options of ``patch run`` that are about a single order or about that command's output.
+LEFT_OUT = frozenset({"agent", "guest", "preview", "as_shown", "expires_at", "watch", "wait", "quiet", "as_json"})
+RING = "tag=TAG, name=PATTERN or N%, then any of concurrency=N, bake=30m, failures=N or N%, accept=OUTCOME, label=TEXT"
+LISTS = {"tag": "tags", "name": "names", "accept": "accept"}
+NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failures", "failures%": "max_failure_percent"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Terms(patch_run.Typed):
+    """The options, as typed."""
+
+    ring: Annotated[Words, typer.Option(help=f"The next ring, with commas: {RING}.", rich_help_panel=PANEL)] = None
+    reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
+    reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
+    service_tag: Annotated[
+        Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
+    ] = None
+    max_wait: Annotated[
+        str, typer.Option(help="Time after which a target that cannot start is missed.", rich_help_panel=PANEL)
+    ] = "15m"
+    approvers: Annotated[
+        int, typer.Option(min=0, max=2, help="Users who must approve the plan.", rich_help_panel=PANEL)
+    ] = 0
+    approval_hours: Annotated[
+        int, typer.Option(min=1, max=720, help="Hours until the request for approval expires.", rich_help_panel=PANEL)
+    ] = 72
+
+
+def with_terms(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options to a command, which gets them as ``**given``."""
+    hints = {name: hint for name, hint in get_type_hints(Terms, include_extras=True).items() if name not in LEFT_OUT}
+    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
+    added = [
+        inspect.Parameter(
+            field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=hints[field.name]
+        )
+        for field in fields(Terms)
+        if field.name in hints
+    ]
+    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
+    command.__annotations__ |= hints
+    return command
+
+
+def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of RolloutTerms for the options. Raises SettingsError."""
+    typed = Terms(**given)
+    policy, select, exclude = patch_run.parse(typed)
+    return {
+        "policy": policy,
+        "select": select,
+        "exclude": exclude,
+        "all": typed.every,
+        "rings": [parse_ring(text) for text in typed.ring or ()],
+        "reboot": typed.reboot,
+        "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
+        "wait_seconds": parse_duration(typed.max_wait),
+        "approvers": typed.approvers,
+        "approval_hours": typed.approval_hours,
+        **({"service_tags": patch_choice.words(typed.service_tag)} if typed.service_tag else {}),
+    }
+
+
+def parse_ring(text: str) -> dict[str, Any]:
+    """Parse a ring such as ``tag=canary,bake=30m`` or ``50%,concurrency=8``. Raises SettingsError."""
+    ring: dict[str, Any] = {}
+    for part in text.split(","):
+        key, _, value = (word.strip() for word in part.rpartition("="))
+        number = re.fullmatch(r"([0-9]{1,9}) ?(%?)", value)
+        if key in LISTS and value:
+            ring.setdefault(LISTS[key], []).append(value)
+        elif key == "label":
+            ring["name"] = value
+        elif key == "bake":
+            ring["bake_seconds"] = parse_duration(value)
+        elif number and key + number[2] in NUMBERS:
+            ring[NUMBERS[key + number[2]]] = int(number[1])
+        else:
+            raise SettingsError(f"--ring: '{part}' is not understood; write {RING}.")
+    return ring

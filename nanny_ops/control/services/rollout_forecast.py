@@ -1,0 +1,184 @@
+"""What a rollout is expected to do to each target, and when it is expected to end."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from fnmatch import fnmatchcase
+from heapq import heappop, heappush
+from typing import Any, Literal
+
+from nanny_ops.control.services import capacity, estimate, hold
+from nanny_ops.control.services.availability import Availability
+from nanny_ops.control.services.occurrence import Span
+from nanny_ops.control.services.selection import Candidate
+from nanny_ops.control.store import inventory, package_exception, storage, upkeep
+from nanny_ops.control.store import rollout_plan as store
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.package_exception import Tagged
+from nanny_ops.control.store.rollout import RingProgress, Target
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
+
+#: Packages that usually ask for a reboot; a container has no kernel of its own.
+KERNELS = ("linux-image-*", "proxmox-kernel-*", "pve-kernel-*", "kernel", "kernel-core", "kernel-default", "linux")
+CORE = ("libc6", "glibc", "musl", "systemd", "dbus")
+#: Types of storages on which only qcow2 volumes have snapshots.
+NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
+Entry = tuple[Target, PlannedTarget]
+
+
+class Forecast:
+    """Plans the targets of one rollout; it reads a cluster at a time, so ask for targets in the order of scopes."""
+
+    def __init__(self, tx: Tx, team_id: str, terms: RolloutTerms, now: datetime) -> None:
+        """Read what concerns the whole team."""
+        self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
+        self.fleet = Availability(tx, team_id, terms.service_tags, now)
+        self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
+        self._upkeep = upkeep.of_teams(tx, [team_id])
+        self._exceptions = package_exception.active(tx, team_id, micros(now))
+        self._scope = ""
+        self._pending: dict[str, list[PlannedPackage]] = {}
+        self._seen: dict[str, int] = {}
+        self._storages: dict[tuple[str, str], str] = {}
+
+    def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
+        """Return the row and the plan of a target."""
+        place, policy = machine.place, self._terms.policy
+        self._enter(place[0])
+        known = self._upkeep.get(place) or upkeep.Upkeep(*place, self._team_id)
+        looked_at = known.looked_at or self._seen.get(place[1])
+        packages = self._packages(machine) if looked_at else None
+        reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
+        has_history = place in self._estimates.patches
+        patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.SHORTEST)
+        patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
+        rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
+        protection, gap = self._protection(machine)
+        planned = PlannedTarget(
+            target=machine.target,
+            name=machine.name,
+            node=machine.node,
+            services=self.fleet.services(machine),
+            packages=packages,
+            dry_run_at=stamp_micros(looked_at),
+            reboot=reboot,
+            protection=protection,
+            protection_gap=gap,
+            warning=self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else "",
+            estimate_seconds=patching + (0 if reboot == "no" else rebooting),
+            estimate_source="history" if has_history else "default",
+        )
+        return Target(
+            "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
+        ), planned
+
+    def _enter(self, scope: str) -> None:
+        if scope != self._scope:
+            self._scope = scope
+            self._pending, self._seen = store.pending(self._tx, self._team_id, scope)
+            self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
+
+    def _packages(self, machine: Candidate) -> list[PlannedPackage]:
+        policy, guest = self._terms.policy, machine.guest and Tagged(machine.guest.id, machine.guest.tags)
+        holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
+        excluded = [*policy.exclude, *(item.name for item in holds)]
+        return [
+            package
+            for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
+            if not _matches(package, excluded)
+            and (not policy.only or _matches(package, policy.only))
+            and (package.security or not policy.security_only)
+        ]
+
+    def _reboot(
+        self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
+    ) -> Literal["yes", "no", "unknown"]:
+        if self._terms.reboot == "never" or self.fleet.why_down(machine) == "stopped":
+            return "no"
+        patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
+        if self._terms.reboot == "always" or required or any(_matches(item, patterns) for item in packages or ()):
+            return "yes"
+        return "unknown" if packages is None else "no"
+
+    def _protection(self, machine: Candidate) -> tuple[Literal["none", "snapshot", "backup"], str]:
+        policy = self._terms.policy
+        if policy.mode == "dry-run":
+            return "none", ""
+        if machine.guest is None:
+            return "none", "A host has no snapshot or backup."
+        if policy.protect == "none":
+            return "none", "The policy asks for no snapshot or backup."
+        body = inventory.bodies_of(self._tx, self._scope, [machine.guest.vmid]).get(machine.guest.vmid, {})
+        if policy.protect != "require-backup":
+            return "snapshot", self._snapshot_gap(machine.node, body)
+        age = self._now.timestamp() - (body.get("backup") or {}).get("last_at", 0)
+        if policy.backup_storage or age <= policy.backup_max_age_hours * 3600:
+            return "backup", ""
+        return "backup", "No recent backup is known, and the policy names no storage for a new one."
+
+    def _snapshot_gap(self, node: str, body: dict[str, Any]) -> str:
+        disks = {key: str(value) for key, value in body.items() if capacity.DISK.fullmatch(key) and value}
+        for key, volume in sorted(disks.items()):
+            if key.startswith("unused") or "media=cdrom" in volume:
+                continue
+            if (found := capacity.VOLUME.match(volume)) is None:
+                return f"{key} is a bind mount or a device, which has no snapshots."
+            if (kind := self._storages.get((node, found[1]))) is None:
+                return f"The type of the storage {found[1]} is unknown."
+            if kind in NO_SNAPSHOTS and ".qcow2" not in volume:
+                return f"The storage {found[1]} ({kind}) has no snapshots of raw volumes."
+        return "" if disks else "Its disks are unknown."
+
+    def _warning(self, machine: Candidate, *, reboots: bool) -> str:
+        found = (reboots and self.fleet.reboot_obstacle(machine)) or self.fleet.service_obstacle(machine)
+        if found and found.kind != "busy":
+            return found.reason
+        here = (other for other in self.fleet.scope(self._scope).machines.values() if other.node == machine.node)
+        if reboots and machine.guest is None and any(other.guest and not self.fleet.why_down(other) for other in here):
+            return "A reboot stops its guests; 'nanny-ops node patch' migrates them first."
+        if self._terms.policy.probes and machine.agent and DRY_RUN_PROBES not in machine.agent.features:
+            return "Its agent cannot repeat probes after a reboot or the bake time; update it."
+        return ""
+
+
+def estimate_end(
+    rings: Sequence[RingProgress], entries: Sequence[Entry], windows: Iterator[Span], now: datetime, *, serial: bool
+) -> datetime | None:
+    """Play the unfinished targets through the windows; None if they do not fit.
+
+    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other.
+    """
+    known: list[Span] = []
+    for number, ring in enumerate(rings):
+        slots = [now] * ring["concurrency"]
+        free: dict[str, datetime] = {}
+        todo = [entry for entry in entries if entry[0].ring == number and entry[0].state in {"pending", "running"}]
+        for target, planned in todo:
+            shared = [*planned.services, *([target.scope] if planned.target == "host" else [])] if serial else []
+            length, slot = timedelta(seconds=planned.estimate_seconds), heappop(slots)
+            # A target that waits for its service leaves its slot to others, so it costs the slot only its own time.
+            slot_end = _fit(slot, length, known, windows)
+            end = _fit(max([slot, *(free.get(name, now) for name in shared)]), length, known, windows)
+            if end is None or slot_end is None:
+                return None
+            heappush(slots, slot_end)
+            free |= dict.fromkeys(shared, end)
+        now = max([*slots, *free.values()]) + timedelta(seconds=ring["bake_seconds"] if todo else 0)
+    return now
+
+
+def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterator[Span]) -> datetime | None:
+    """Return the earliest end of work inside one window; ``known`` keeps the windows that were read."""
+    for span in known:
+        if (end := max(start, span.start) + length) <= span.end:
+            return end
+    for span in windows:
+        known.append(span)
+        if (end := max(start, span.start) + length) <= span.end:
+            return end
+    return None
+
+
+def _matches(package: PlannedPackage, patterns: Sequence[str]) -> bool:
+    return any(fnmatchcase(package.name.partition(":")[0], pattern) or package.name == pattern for pattern in patterns)

@@ -1,0 +1,176 @@
+"""The plan of a rollout: its targets by ring with their expected changes, and the hash that approvals bind to."""
+
+import hashlib
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, fields
+from datetime import datetime
+
+import msgspec
+
+from nanny_ops.control.services import patch, rollout_order, rollout_ring, rollout_window, selection
+from nanny_ops.control.services import patch_option as options
+from nanny_ops.control.services import script as scripts
+from nanny_ops.control.services.estimate import Place
+from nanny_ops.control.services.occurrence import Span
+from nanny_ops.control.services.rollout_forecast import Entry, Forecast, estimate_end
+from nanny_ops.control.services.selection import Candidate
+from nanny_ops.control.store import rollout as store
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import NEVER
+from nanny_ops.control.store.rollout import Progress, RingProgress
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, stamp
+from nanny_ops.protocol.patch_batch import Skipped
+from nanny_ops.protocol.rollout import (
+    FINAL_STATES,
+    MOST_TARGETS,
+    PlannedRing,
+    PlannedTarget,
+    RolloutPlan,
+    RolloutRequest,
+    RolloutTerms,
+)
+
+#: Windows that are searched for the estimated end, and digits that identify a hash.
+WINDOWS, SHORT_HASH = 60, 12
+
+
+@dataclass(frozen=True)
+class Plan:
+    """Rings, their targets in order, and the targets that were left out."""
+
+    request: RolloutRequest
+    rings: list[RingProgress]
+    entries: list[Entry]
+    skipped: list[Skipped]
+
+    def digest(self) -> str:
+        """Return the hash of everything that an approver agrees to."""
+        terms = [getattr(self.request, field.name) for field in fields(RolloutTerms)]
+        targets = [
+            (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.protection_gap)
+            for row, plan in self.entries
+        ]
+        content = [terms, self.request.window, self.request.until, targets]
+        return hashlib.sha256(msgspec.json.encode(content, order="sorted")).hexdigest()
+
+
+def is_hash(given: str, digest: str) -> bool:
+    """Return whether a text is a hash or a long enough beginning of it."""
+    return len(given) >= SHORT_HASH and digest.startswith(given.lower())
+
+
+def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
+    """Check terms regardless of their targets. Raises ValidationFailed, and NotFound for a script."""
+    try:
+        storable = b"\\u0000" not in msgspec.json.encode([getattr(terms, field.name) for field in fields(RolloutTerms)])
+    except UnicodeError:
+        storable = False
+    if not storable:
+        raise ValidationFailed("A text has a NUL character or is not valid Unicode; remove it.")
+    if not terms.all and selection.asks_nothing(terms.select):
+        raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
+    if terms.policy.expires_at:
+        raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
+    if terms.policy.mode == "dry-run" and terms.reboot != "never":
+        raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
+    patch.check_words(terms.policy)
+    options.check(tx, terms.policy, "lxc:0", team_id)
+    if terms.policy.script_id:
+        scripts.named(tx, terms.policy.script_id, [team_id])
+    rollout_ring.check(terms.rings)
+
+
+def make(
+    tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Callable[[Place], bool] | None = None
+) -> Plan:
+    """Plan a rollout, optionally for some of its targets only; nothing is written. Raises as :func:`check`."""
+    check(tx, team_id, request)
+    chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
+    wanted = [target for target in chosen.targets if only is None or only(target.place)]
+    if len(wanted) > MOST_TARGETS:
+        message = f"{len(wanted)} targets match, and a rollout may have {MOST_TARGETS}; narrow the selection"
+        raise ValidationFailed(f"select: {message}.", field="select")
+    targets, refused = _accepted(tx, request, wanted, now)
+    skipped = [*refused, *chosen.skipped]
+    if not targets:
+        why = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
+        raise ValidationFailed(f"select: no target can be patched; change the selection. {why}", field="select")
+    # A canary that is up to date drops out of a selection by updates, and that is no mistake.
+    rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
+    ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
+    forecast = Forecast(tx, team_id, request, now)
+    by_scope = sorted(ordered, key=lambda item: item[1][1].place)
+    entries = [forecast.plan(target, ring, position) for position, (ring, target) in by_scope]
+    return Plan(request, [ring for ring, _ in rings], sorted(entries, key=lambda entry: entry[0].position), skipped)
+
+
+def save(tx: Tx, progress: Progress, plan: Plan) -> None:
+    """Make a plan that of a rollout."""
+    progress.rings, progress.plan_hash = plan.rings, plan.digest()
+    entries = [(row, msgspec.to_builtins(planned)) for row, planned in plan.entries]
+    store.put_plan(tx, progress.operation_id, entries, msgspec.to_builtins(plan.skipped))
+
+
+def load(tx: Tx, progress: Progress, request: RolloutRequest) -> Plan:
+    """Return the stored plan of a rollout."""
+    planned, skipped = store.get_plan(tx, progress.operation_id)
+    entries = [(row, msgspec.convert(plan, PlannedTarget)) for row, plan in planned]
+    return Plan(request, progress.rings, entries, [Skipped(**item) for item in skipped])
+
+
+def remake(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *, reselect: bool) -> Plan:
+    """Plan again: everything with ``reselect``, else the targets that have not been patched."""
+    if reselect:
+        with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
+            return make(tx, progress.team_id, request, now)
+    plan, forecast = load(tx, progress, request), Forecast(tx, progress.team_id, request, now)
+    for row, _ in sorted(plan.entries, key=lambda entry: entry[0].scope):
+        if (row.state, row.step) == ("pending", "patch") and (machine := forecast.fleet.find(row.place)):
+            plan.entries[row.position] = (row, forecast.plan(machine, row.ring, row.position)[1])
+    return plan
+
+
+def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
+    """Return a plan as people see it."""
+    serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
+    nonstop = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
+    end = estimate_end(
+        plan.rings, plan.entries, rollout_window.upcoming(tx, progress, now, WINDOWS), start, serial=serial
+    )
+    rings = [
+        PlannedRing(
+            name=ring["name"],
+            concurrency=ring["concurrency"],
+            bake_seconds=ring["bake_seconds"],
+            error_budget=ring["error_budget"],
+            targets=[planned for row, planned in plan.entries if row.ring == number],
+        )
+        for number, ring in enumerate(plan.rings)
+    ]
+    return RolloutPlan(
+        hash=progress.plan_hash or plan.digest(),
+        request=plan.request,
+        rings=rings,
+        skipped=plan.skipped,
+        estimate_seconds=int(((nonstop or now) - now).total_seconds()),
+        estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
+    )
+
+
+def _accepted(
+    tx: Tx, request: RolloutRequest, targets: Sequence[Candidate], now: datetime
+) -> tuple[list[Candidate], list[Skipped]]:
+    """Return the targets for which an order could be placed now, and the others with the reason."""
+    accepted, refused = [], []
+    with tx.together():  # nothing is written, but scripts and policies are read only once
+        for target in targets:
+            try:
+                rollout_order.draft(tx, request, target, "patch", "", now)
+                accepted.append(target)
+            except NoScriptForTarget as error:
+                refused.append(selection.skipped(target, "no_script", error.message))
+            except (Conflict, ValidationFailed) as error:
+                refused.append(selection.skipped(target, "refused", error.message))
+    return accepted, refused

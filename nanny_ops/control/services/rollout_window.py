@@ -1,0 +1,31 @@
+"""When a rollout may work: in its schedule's runs, in its window, until a time, or always."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from nanny_ops.control.services import schedule_span, window
+from nanny_ops.control.services.occurrence import Span
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import NEVER
+from nanny_ops.control.store.rollout import Progress
+from nanny_ops.protocol.clock import from_micros
+
+
+def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | None, Span | None]:
+    """Return the window that is open and the next one."""
+    if progress.schedule_id:
+        return schedule_span.current_and_next(tx, progress.schedule_id, now)
+    if progress.window_id:
+        return window.current_and_next(tx, progress.window_id, now)
+    end = from_micros(progress.until or NEVER)
+    return Span(now, end) if now < end else None, None
+
+
+def upcoming(tx: Tx, progress: Progress, now: datetime, most: int) -> Iterator[Span]:
+    """Yield the next windows, the open one first."""
+    for _ in range(most):
+        current, following = current_and_next(tx, progress, now)
+        if (span := current or following) is None:
+            return
+        yield span
+        now = span.end

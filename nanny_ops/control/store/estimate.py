@@ -1,0 +1,29 @@
+"""How long past orders took."""
+
+from sqlalchemy import case, func, select
+
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.tables import agents, operations
+from nanny_ops.protocol.operation import Outcome
+
+
+def longest(tx: Tx, team_id: str, kind: str, mode: str, since: int, last: int) -> dict[tuple[str, str], int]:
+    """Return by scope and target, as in ``Upkeep``, the microseconds of the longest of its last successful orders."""
+    scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
+    target = case((operations.c.vmid.is_(None), "host:" + agents.c.id), else_=operations.c.target)
+    chosen = (operations.c.team_id == team_id) & (operations.c.kind == kind) & (operations.c.created_at >= since)
+    # A run that had nothing to do says nothing about one that has.
+    chosen &= (operations.c.outcome == Outcome.OK.value) & (operations.c.finished_at >= operations.c.started_at)
+    if mode:
+        chosen &= operations.c.request["mode"].as_string() == mode
+    age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.finished_at.desc())
+    # A result may be delivered long after the end; the agent's own measure, in milliseconds, is then the shorter one.
+    took = (operations.c.finished_at - operations.c.started_at).label("took")
+    own = operations.c.result["duration"].as_float().label("own")
+    columns = select(scope.label("scope"), target.label("target"), took, own, age.label("age"))
+    past = columns.join_from(operations, agents).where(chosen).subquery()
+    found: dict[tuple[str, str], int] = {}
+    for row in tx.connection.execute(select(past).where(past.c.age <= last)):
+        length = min(row.took, int(row.own * 1000)) if row.own else row.took
+        found[row.scope, row.target] = max(length, found.get((row.scope, row.target), 0))
+    return found

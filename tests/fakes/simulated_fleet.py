@@ -1,0 +1,249 @@
+"""Clusters in virtual time. Their agents call the control plane's services for leases and results.
+
+The inventory is written straight to the store; everything that decides is the product's own code.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from heapq import heappop, heappush
+from itertools import count
+from typing import Any
+
+import msgspec
+from sqlalchemy import select, update
+
+from nanny_ops.agent.feature import ANNOUNCED
+from nanny_ops.control.services import lease, order, parent_order, result, rollout, rollout_action, rollout_view, script
+from nanny_ops.control.services.principal import HostAgent, Person
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import inventory, proxmox, proxmox_tables, tables, wakeup
+from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.store.operation import NEVER, Operation
+from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.operation import GOOD, OPEN, Ack
+from nanny_ops.protocol.patch import PackageChange, ResultMetadata
+from nanny_ops.protocol.patch_report import PatchReport, ProbeResult
+from nanny_ops.protocol.reboot import RebootResult
+from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
+from tests.unit.control.services.batch_site import PERSON, TEAM, guest
+
+_ORDERS = tables.operations
+_OPEN = select(_ORDERS).where(_ORDERS.c.status.in_(OPEN), _ORDERS.c.agent_id.is_not(None))
+HEARTBEAT = timedelta(seconds=30)
+
+
+@dataclass
+class Machine:
+    """A node or a container, and how its next orders go."""
+
+    name: str
+    cluster: str
+    node: str
+    vmid: int | None = None
+    tags: str = ""
+    seconds: int = 60
+    outcome: str = "ok"
+    reboot_outcome: str = "ok"
+    reboot_required: bool | None = False
+    healthy: bool = True
+    packages: dict[str, str] = field(default_factory=lambda: {"openssl": "3.0.2"})
+
+
+@dataclass
+class Job:
+    """An order that an agent has begun; ``kind`` is apply, dry-run or the kind of the order."""
+
+    order: Operation
+    machine: Machine
+    kind: str
+    start: datetime
+    end: datetime
+
+
+class SimulatedFleet:
+    """The fleet of the default team; the ID of an agent is the name of its node."""
+
+    def __init__(self, database: Database, now: datetime) -> None:
+        self.database, self.now = database, now
+        self.machines: dict[str, Machine] = {}
+        self.by_vmid: dict[int, Machine] = {}
+        #: Agents that cannot reach the control plane.
+        self.silent: set[str] = set()
+        self.jobs: list[Job] = []
+        self._timers: list[tuple[datetime, int, Callable[[Tx], object]]] = []
+        self._numbers, self._beat = count(), now
+        self._ask_at: dict[str, datetime] = {}
+        database.write_now(lambda tx: script.ship(tx, now))
+
+    def add_cluster(self, name: str, nodes: list[str], guests: dict[str, str]) -> None:
+        """Add nodes, and containers with their tags, which go to the nodes in turn."""
+        at = micros(self.now)
+
+        def write(tx: Tx) -> None:
+            proxmox.put(
+                tx, proxmox.Cluster(name, TEAM, name, name, len(nodes), 1, 1, {}, nodes[0], at, at), known=False
+            )
+            for node in nodes:
+                self.machines[node] = Machine(node, name, node)
+                more: dict[str, Any] = {"cluster_pk": name, "last_seen": at, "features": list(ANNOUNCED)}
+                agents.add(
+                    tx,
+                    agents.Agent(node, TEAM, node, "debian", "debian", "1", "", "", "linux", [], "active", at, **more),
+                )
+                inventory.put_reporter(tx, inventory.Reporter(node, TEAM, name, node, at, at, NEVER), known=False)
+                proxmox.put(tx, proxmox.Node(node, TEAM, name, name, node, "", 1, "9.0", {}, node, at, at), known=False)
+            for number, (called, tags) in enumerate(guests.items()):
+                vmid, node = 100 + len(self.by_vmid), nodes[number % len(nodes)]
+                self.machines[called] = self.by_vmid[vmid] = Machine(called, name, node, vmid, tags)
+                inventory.add_guests(
+                    tx, [guest(vmid, called, node, at, scope=name, cluster_pk=name, tags=tags, reported_by=node)]
+                )
+
+        self.database.write_now(write)
+
+    def report(self, name: str, tx: Tx | None = None, **values: Any) -> None:
+        """Change what the inventory says of a guest, a node or a cluster."""
+        machine = self.machines.get(name)
+        table = (
+            proxmox_tables.clusters
+            if machine is None
+            else proxmox_tables.guests
+            if machine.vmid
+            else proxmox_tables.nodes
+        )
+        statement = update(table).where(table.c.id == (f"guest-{machine.vmid}" if machine and machine.vmid else name))
+        if tx is None:
+            self.database.write_now(lambda tx: tx.connection.execute(statement, values))
+        else:
+            tx.connection.execute(statement, values)
+
+    def start(self, **fields: Any) -> str:
+        """Start a rollout, by default of updates on all guests, and return its ID."""
+        return self.database.write_now(lambda tx: rollout.start(tx, PERSON, request(**fields), self.now)).id
+
+    def act(self, rollout_id: str, action: RolloutAction, person: Person = PERSON) -> Rollout:
+        return self.database.write_now(lambda tx: rollout_action.act(tx, person, rollout_id, action, self.now))
+
+    def get(self, rollout_id: str) -> Rollout:
+        return self.database.read_now(lambda tx: rollout_view.get(tx, PERSON, rollout_id))
+
+    def targets(self, rollout_id: str) -> dict[str, RolloutTarget]:
+        found, _ = self.database.read_now(lambda tx: rollout_view.targets(tx, PERSON, rollout_id, 10_000, 0))
+        return {target.name: target for target in found}
+
+    def begun(self, kind: str = "apply") -> list[str]:
+        """Return the machines on which such a job has begun, in order."""
+        return [job.machine.name for job in self.jobs if job.kind == kind]
+
+    def events(self) -> list[str]:
+        """Return the events of rollouts, in order and without their prefix."""
+        query = select(tables.events.c.kind).where(tables.events.c.kind.like("rollout.%")).order_by(tables.events.c.seq)
+        kinds = self.database.read_now(lambda tx: tx.connection.execute(query).scalars().all())
+        return [kind.removeprefix("rollout.") for kind in kinds]
+
+    def later(self, seconds: float, action: Callable[[Tx], object]) -> None:
+        heappush(self._timers, (self.now + timedelta(seconds=seconds), next(self._numbers), action))
+
+    def run(self, seconds: float = 7200) -> None:
+        """Let time pass; it jumps from one thing that happens to the next."""
+        end = self.now + timedelta(seconds=seconds)
+
+        def play(tx: Tx) -> None:
+            while (following := self._moment(tx)) <= end:
+                self.now = max(self.now, following)
+
+        self.database.write_now(play)
+        self.now = end
+
+    def control(self, tx: Tx) -> datetime:
+        """Let the control plane and the agents do what is due; return when there is more."""
+        parent_order.advance_due(tx, self.now)
+        times = []
+        rows = sorted(tx.connection.execute(_OPEN), key=lambda row: (row.created_at, row.target, row.agent_id))
+        for row in rows:
+            times.append(from_micros(row.expires_at))
+            if row.status != "running" and row.agent_id not in self.silent:
+                if self._ask_at.get(row.id, self.now) <= self.now:
+                    self._ask(tx, Operation(**row._mapping))
+                times += [self._ask_at[row.id]] if row.id in self._ask_at else []
+        if any(row.expires_at <= micros(self.now) for row in rows):
+            lease.sweep(tx, self.now)
+        return min([*times, from_micros(wakeup.first(tx) or NEVER)])
+
+    def begin(self, tx: Tx, job: Job) -> None:
+        """Begin a job for which its agent has the lease."""
+        del tx
+        self.jobs.append(job)
+        self.later((job.end - job.start).total_seconds(), lambda tx: self.finish(tx, job))
+
+    def finish(self, tx: Tx, job: Job) -> None:
+        """Report the result of a job, as soon as its agent can."""
+        placed, machine = job.order, job.machine
+        agent = HostAgent(placed.agent_id, TEAM, placed.agent_id)
+        if agent.id in self.silent:
+            self.later(120, lambda tx: self.finish(tx, job))
+        elif job.kind == "reboot":
+            order.end(
+                tx,
+                agent,
+                placed.id,
+                RebootResult(outcome=machine.reboot_outcome, before="a", after="b", claim="c"),
+                self.now,
+            )
+            heard = update(proxmox_tables.reporters).where(proxmox_tables.reporters.c.agent_id == agent.id)
+            self.later(20, lambda tx: tx.connection.execute(heard, {"heard_at": micros(self.now)}))
+        else:
+            result.take(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
+
+    def _moment(self, tx: Tx) -> datetime:
+        while self._timers and self._timers[0][0] <= self.now:
+            heappop(self._timers)[2](tx)
+        if self.now >= self._beat + HEARTBEAT:
+            self._beat = self.now
+            heard = update(tables.agents).where(tables.agents.c.id.not_in(self.silent))
+            tx.connection.execute(heard, {"last_seen": micros(self.now)})
+        return min([self.control(tx), *(timer[0] for timer in self._timers[:1])])
+
+    def _ask(self, tx: Tx, placed: Operation) -> None:
+        self._ask_at.pop(placed.id, None)
+        agent = HostAgent(placed.agent_id, TEAM, placed.agent_id)
+        reply = lease.acknowledge(tx, agent, placed.id, Ack(state="running", claim="c", amends=True), self.now)
+        if reply.answer is None or not reply.answer.proceed:
+            self._ask_at[placed.id] = self.now + timedelta(seconds=lease.AGAIN)
+            return
+        machine = self.by_vmid[placed.vmid] if placed.vmid else self.machines[agent.id]
+        kind = placed.request["mode"] if placed.kind == "patch" else placed.kind
+        self.begin(
+            tx,
+            Job(
+                placed,
+                machine,
+                kind,
+                self.now,
+                self.now + timedelta(seconds=machine.seconds if kind == "apply" else 30),
+            ),
+        )
+
+
+def request(**fields: Any) -> RolloutRequest:
+    """Return a request, by default for updates on all guests."""
+    return msgspec.convert({"policy": {"mode": "apply"}, "all": True, **fields}, RolloutRequest)
+
+
+def _patch_result(job: Job) -> ResultMetadata:
+    machine, spec = job.machine, job.order.request
+    outcome = machine.outcome if job.kind == "apply" else "ok"
+    probes = [ProbeResult(name="tcp 80", stage="before", healthy=machine.healthy)] if spec.get("probes") else []
+    return ResultMetadata(
+        operation_id=job.order.id,
+        success=outcome in GOOD,
+        outcome=outcome,
+        claim="c",
+        duration=(job.end - job.start) // timedelta(milliseconds=1),
+        package_list=[
+            PackageChange(name=name, old_version="1.0", version=version, security=name == "openssl")
+            for name, version in machine.packages.items()
+        ],
+        report=PatchReport(reboot_required=machine.reboot_required, probes=probes),
+    )

@@ -1,0 +1,114 @@
+"""Approvals, and what people do to a rollout."""
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.services import rollout_action
+from nanny_ops.control.services.principal import Person
+from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.protocol.rollout import Rollout
+from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.unit.control.services.batch_site import PERSON, TEAM
+from tests.unit.control.services.rollout_site import CANARY, GUESTS, ONE_BY_ONE, sim
+
+__all__ = ["sim"]
+
+SECOND = replace(PERSON, id="user-2", email="second@example.com")
+
+
+def approve(sim: SimulatedFleet, key: str, person: Person = PERSON) -> Rollout:
+    seen = sim.get(key).plan_hash
+    sim.database.write_now(lambda tx: rollout_action.refresh(tx, person, key, sim.now))
+    return sim.database.write_now(lambda tx: rollout_action.approve(tx, person, key, seen, sim.now))
+
+
+def survey(sim: SimulatedFleet) -> None:
+    sim.start(policy={"mode": "dry-run"})
+    sim.run(120)
+
+
+def test_two_approvers_are_two_users_and_get_only_their_packages(sim: SimulatedFleet) -> None:
+    sim.machines["wiki"].packages = {}
+    survey(sim)
+    key = sim.start(approvers=2)
+    approve(sim, key)
+    approve(sim, key)
+    survey(sim)
+    assert sim.begun() == []
+    approve(sim, key, SECOND)
+    sim.run()
+    assert [job.order.request["only"] for job in sim.jobs if job.kind == "apply"] == [["openssl"]] * 5
+    assert sim.get(key).outcome == "ok"
+
+
+def test_a_changed_plan_drops_its_approvals(sim: SimulatedFleet) -> None:
+    key = sim.start(approvers=2)
+    approve(sim, key)
+    sim.add_cluster("far", ["far1"], {"new": ""})
+    with pytest.raises(Conflict, match="has changed"):
+        approve(sim, key, SECOND)
+    assert (sim.get(key).approvals, sim.get(key).counts) == ([], {"pending": 7})
+
+
+@pytest.mark.parametrize(("version", "state"), [("3.0.2", "running"), ("3.0.3", "awaiting_approval")])
+def test_the_rest_of_a_plan_is_compared_when_work_continues(sim: SimulatedFleet, version: str, state: str) -> None:
+    survey(sim)
+    key = sim.start(approvers=1, rings=ONE_BY_ONE)
+    approve(sim, key)
+    sim.run(1)
+    sim.act(key, "pause")
+    sim.machines["wiki"].packages["openssl"] = version
+    survey(sim)
+    assert sim.act(key, "resume").state == state
+    approve(sim, key)
+    sim.run()
+    assert sim.begun() == list(GUESTS)
+
+
+def test_a_request_expires(sim: SimulatedFleet) -> None:
+    key = sim.start(approvers=1, approval_hours=1)
+    for action in ("resume", "skip-ring", "pause"):
+        with pytest.raises(Conflict, match="you can approve, abort"):
+            sim.act(key, action)
+    sim.now += timedelta(hours=1)
+    with pytest.raises(Conflict, match="expired"):
+        approve(sim, key)
+    sim.run()
+    assert (sim.get(key).status, sim.get(key).counts) == ("expired", {"skipped": 6})
+
+
+@pytest.mark.parametrize(
+    ("action", "outcome", "runs"),
+    [("retry", "ok", 7), ("resume", "partial", 6), ("skip-ring", "partial", 4), ("abort", "cancelled", 1)],
+)
+def test_ways_out_of_a_halt(sim: SimulatedFleet, action: Any, outcome: str, runs: int) -> None:
+    sim.machines["test"].outcome = "script_failed"
+    key = sim.start(rings=[{"percent": 50, "concurrency": 1}])
+    sim.run()
+    sim.machines["test"].outcome = "ok"
+    sim.act(key, action)
+    sim.run()
+    assert (sim.get(key).outcome, len(sim.begun())) == (outcome, runs)
+
+
+def test_a_retry_after_the_end_is_a_new_rollout(sim: SimulatedFleet) -> None:
+    sim.machines["db"].outcome = "blocked"
+    key = sim.start(rings=[*CANARY, {"max_failures": 1}])
+    sim.run()
+    assert list(sim.targets(sim.act(key, "retry").id)) == ["db"]
+
+
+def test_only_operators_of_the_team_act(sim: SimulatedFleet) -> None:
+    key = sim.start(approvers=1)
+    for person, error in (
+        (replace(PERSON, roles={TEAM: "viewer"}), Forbidden),
+        (replace(PERSON, scopes=["read"]), Forbidden),
+        (replace(PERSON, roles={"other": "admin"}), NotFound),
+    ):
+        with pytest.raises(error):
+            sim.act(key, "abort", person)
+        with pytest.raises(error):
+            approve(sim, key, person)
