@@ -27,6 +27,7 @@ from nanny_ops.protocol.investigation import (
     SHORTEST_ISSUE,
     Investigation,
     Priority,
+    effect,
 )
 from nanny_ops.protocol.operation import GOOD, Status
 from nanny_ops.protocol.watch import END
@@ -128,7 +129,7 @@ def approve(
         found = client.investigation(investigation)
         if number > len(found.actions):
             raise NotFound(f"There is no action {number}; this investigation proposes {len(found.actions) or 'none'}.")
-        if not (yes or confirm(printable(f"{_where(client, found)}: {view.effect(found.actions[number - 1])}?"))):
+        if not (yes or confirm(printable(f"{_where(client, found)}: {effect(found.actions[number - 1])}?"))):
             raise typer.Exit(1)
         action = client.approve_action(found.id, number)
         if watch:

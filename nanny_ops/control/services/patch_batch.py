@@ -2,7 +2,7 @@
 
 import uuid
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import Any
@@ -32,6 +32,8 @@ from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch
 MOST = 1000
 #: Orders that one transaction cancels: others write in between.
 CANCELLED_AT_ONCE = 100
+#: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty text.
+Picked = Mapping[tuple[str, str], str]
 
 
 @dataclass(frozen=True)
@@ -46,7 +48,7 @@ class Plan:
     repeated: bool = False
 
 
-def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime) -> Plan:
+def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime, picked: Picked | None = None) -> Plan:
     """Find all targets that fit, and draft an order for each; nothing is written, so that nobody waits for it.
 
     The same ``key`` with the same request gives the same batch for a day. Raises Forbidden, NotFound, Conflict,
@@ -63,14 +65,16 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime)
     patch.check_words(request.order)
     options.check(tx, request.order, "lxc:0", team_id)
     order.parse_expiry(request.order.expires_at, now, order.LONGEST_EXPIRY)
-    chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped)
+    chosen = selection.choose(
+        tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
+    )
     if len(chosen.targets) > MOST:
         raise ValidationFailed(
             f"select: {len(chosen.targets)} targets fit, and a batch may have {MOST}; narrow it down.", field="select"
         )
     batch_id = f"batch-{uuid.uuid4()}"
     _read_ahead(tx, team_id, chosen.targets)
-    orders, refused = _orders(tx, person, request.order, chosen.targets, batch_id, now)
+    orders, refused = _orders(tx, person, request.order, chosen.targets, batch_id, now, picked or {})
     batch = Batch(
         id=batch_id,
         team_id=team_id,
@@ -181,7 +185,13 @@ def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) ->
 
 
 def _orders(
-    tx: Tx, person: Person, terms: PatchTerms, targets: Sequence[Candidate], batch_id: str, now: datetime
+    tx: Tx,
+    person: Person,
+    terms: PatchTerms,
+    targets: Sequence[Candidate],
+    batch_id: str,
+    now: datetime,
+    picked: Picked,
 ) -> tuple[list[tuple[Candidate, Operation]], list[Skipped]]:
     placed: list[tuple[Candidate, Operation]] = []
     refused: list[Skipped] = []
@@ -190,7 +200,7 @@ def _orders(
         if target.agent is None:
             continue
         vmid = "" if target.guest is None else f"{target.guest.kind}-{target.guest.vmid}"
-        request = PatchRequest(**fields, agent_id=target.agent.id, vmid=vmid)
+        request = PatchRequest(**fields, agent_id=target.agent.id, vmid=vmid, as_shown=picked.get(target.place, ""))
         try:
             made = order.draft(tx, person, "patch", target.agent, request, now)
         except NoScriptForTarget as error:

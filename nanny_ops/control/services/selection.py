@@ -85,12 +85,23 @@ class Chosen:
     skipped: list[Skipped]
 
 
-def choose(tx: Tx, team_id: str, wanted: Select, unwanted: Select, *, start_stopped: bool) -> Chosen:
-    """Return all targets of a team that fit, in the order of nodes and numbers. Raises ValidationFailed."""
+def choose(
+    tx: Tx,
+    team_id: str,
+    wanted: Select,
+    unwanted: Select,
+    *,
+    start_stopped: bool,
+    places: Collection[tuple[str, str]] | None = None,
+) -> Chosen:
+    """Return all targets of a team that fit, in the order of nodes and numbers. Raises ValidationFailed.
+
+    ``places`` narrows them down, since several clusters may have the same VMID.
+    """
     ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
     found = Chosen([], [])
     for candidate in _candidates(tx, [team_id], wanted, unwanted):
-        if not _fits(candidate, wanted, ranges):
+        if not _fits(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
         why = _why_not(candidate, wanted, start_stopped=start_stopped)
         if _asks(unwanted) and _fits_any(candidate, unwanted, less):

@@ -143,7 +143,7 @@ def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[
 
 
 def assess(
-    tx: Tx, hosts: Sequence[Agent], guests: Sequence[inventory.Guest], mute: Collection[str], now: datetime
+    tx: Tx, hosts: Sequence[Agent], guests: Sequence[AnyGuest], mute: Collection[str], now: datetime
 ) -> dict[str, Assessment]:
     """Return the upkeep of hosts, by the agent's id, and of guests, by our id; ``mute`` is from :func:`unreported`."""
     if not (hosts or guests):

@@ -2,11 +2,13 @@
 
 from typing import NamedTuple
 
-from sqlalchemy import func, select
+from sqlalchemy import bindparam, func, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import order_events
-from nanny_ops.control.store.tables import audit, events
+from nanny_ops.control.store.proxmox_tables import guests, nodes
+from nanny_ops.control.store.tables import agents, audit, events
+from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER
 
 #: Each log, and which of its entries change a state; the others are progress, such as output.
 _LOGS = (
@@ -14,19 +16,28 @@ _LOGS = (
     (order_events, order_events.c.type == "status"),
     (audit, audit.c.action.not_in(("log.read", "login", "login_failed"))),
 )
-_ENDS = select(*(select(func.coalesce(func.max(log.c.seq), 0)).scalar_subquery() for log, _ in _LOGS))
+#: No log has an entry when an agent falls silent or returns, or when an object is reported for the first time.
+_COUNTS = (
+    *(select(func.count()).select_from(table) for table in (guests, nodes)),
+    *(select(func.count()).where(agents.c.last_seen >= bindparam(name)) for name in ("stale", "offline")),
+)
+_ENDS = [select(func.coalesce(func.max(log.c.seq), 0)) for log, _ in _LOGS]
+_POSITION = select(*(query.scalar_subquery() for query in (*_ENDS, *_COUNTS)))
 
 
 class Changes(NamedTuple):
-    """The ends of the logs, and for each team with new entries whether a state has changed; no team is ``""``."""
+    """The present position, and for each team with new entries whether a state has changed; no team is ``""``."""
 
     position: tuple[int, ...]
     teams: dict[str, bool]
 
 
-def after(tx: Tx, position: tuple[int, ...]) -> Changes:
+def after(tx: Tx, position: tuple[int, ...], now: int) -> Changes:
     """Return what has changed after a position; nothing for an empty one."""
-    found = Changes(tuple(tx.connection.execute(_ENDS).one()), {})
+    limits = {"stale": now - STALE_AFTER * 1_000_000, "offline": now - OFFLINE_AFTER * 1_000_000}
+    found = Changes(tuple(tx.connection.execute(_POSITION, limits).one()), {})
+    if position and position[len(_LOGS) :] != found.position[len(_LOGS) :]:
+        found.teams[""] = True
     for (log, is_state), begin, end in zip(_LOGS, position, found.position, strict=False):
         if end > begin:
             query = select(log.c.team_id, is_state).where(log.c.seq.between(begin + 1, end)).distinct()

@@ -13,6 +13,7 @@ from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import live as store
 from nanny_ops.control.web.page import AsVisit, make_router
 from nanny_ops.errors import RateLimited, Unavailable
+from nanny_ops.protocol.clock import micros
 
 router = make_router()
 #: Browsers of one person; they do not count among the person's streams of the API.
@@ -21,6 +22,11 @@ PER_PERSON = 100
 PAUSE, LONGEST = 0.2, 0.8
 #: Reads after the last browser has left, so that the next page need not be fetched twice.
 LINGER = 30
+
+
+async def read_changes(control: State, position: tuple[int, ...] = ()) -> store.Changes:
+    """Return the present position, and what has changed since an earlier one."""
+    return await control.database.read(lambda tx: store.after(tx, position, micros(control.clock())))
 
 
 class Watcher:
@@ -47,7 +53,7 @@ class Watcher:
             while (self._listeners or idle < LINGER) and self._control.phase == "ready":
                 woken.clear()
                 with contextlib.suppress(Unavailable):  # the position stays, so nothing is missed
-                    self._announce(await self._control.database.read(partial(store.after, position=self._position)))
+                    self._announce(await read_changes(self._control, self._position))
                 idle = 0 if self._listeners else idle + 1
                 await asyncio.sleep(PAUSE)
                 with contextlib.suppress(TimeoutError):
@@ -75,7 +81,7 @@ class Watcher:
 async def stream_changes(visit: AsVisit, who: AsPerson, peer: Peer) -> Response:
     """Send an event ``change`` whenever something has changed in one of the person's teams."""
     control, app, owner = visit.control, visit.request.app.state, f"console:{who.id}"
-    position, _ = await control.database.read(partial(store.after, position=()))
+    position, _ = await read_changes(control)
     if control.streams.owned(owner) >= PER_PERSON:
         raise RateLimited("Too many of your consoles are open; close one.", retry_after=60)
     if not hasattr(app, "watcher") or app.watcher.task.done():

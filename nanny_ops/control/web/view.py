@@ -1,6 +1,7 @@
 """Rendering: the Jinja2 environment, and what layout and macros know of a request."""
 
 import hmac
+import secrets
 from collections.abc import Mapping
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
@@ -35,6 +36,8 @@ class View:
         self.now = getattr(request.state, "began", None) or state_of(request).clock()
         self.form: FormState = getattr(request.state, "refused", None) or FormState()
         self.csrf = browser.csrf_token(request)
+        #: The idempotency key of forms that place an order.
+        self.key = secrets.token_hex(8)
         self.theme = request.cookies.get(THEME_COOKIE, "system")
         self.zone = zone_of(request)
         self.notice = _take_notice(request)

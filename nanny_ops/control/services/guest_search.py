@@ -1,0 +1,127 @@
+"""Find guests by words and filters, with the state of their updates."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from typing import Any, Literal, NamedTuple
+
+from nanny_ops.control.services import upkeep
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.services.upkeep import Assessment
+from nanny_ops.control.services.validators import tags
+from nanny_ops.control.store import proxmox, selection
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.selection import GuestSummary
+
+UNKNOWN = "unknown"
+Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
+
+
+class Entry(NamedTuple):
+    """A guest as lists show it; ``updates`` is one word for its upkeep, and empty for a template."""
+
+    guest: GuestSummary
+    status: str
+    cluster: str
+    tags: Sequence[str]
+    distribution: str
+    version: str
+    upkeep: Assessment
+    updates: Updates
+
+
+@dataclass(frozen=True)
+class GuestQuery:
+    """Which guests are wanted, in which order; each word of ``q`` must occur somewhere."""
+
+    q: str = ""
+    tag: str = ""
+    node: str = ""
+    cluster: str = ""
+    distribution: str = ""
+    status: str = ""
+    updates: Updates = ""
+    sort: Literal["", "name", "node", "status", "updates"] = ""
+
+
+SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
+    "name": lambda entry: entry.guest.name.casefold(),
+    "node": lambda entry: entry.guest.node,
+    "status": lambda entry: entry.status,
+    "updates": lambda entry: (-entry.upkeep.waits.security, -entry.upkeep.waits.count, entry.updates != UNKNOWN),
+}
+
+
+def load(tx: Tx, who: Person, now: datetime) -> list[Entry]:
+    """Return all guests of a person's teams by VMID."""
+    guests = selection.guest_summaries(tx, who.teams)
+    mute = upkeep.unreported(tx, guests, now)
+    assessed = upkeep.assess(tx, (), guests, mute, now)
+    clusters, systems = proxmox.names(tx, who.teams, "cluster"), selection.systems(tx, who.teams)
+    split_tags, entries = cache(lambda text: sorted(tags(text))), []
+    for guest in guests:
+        found = assessed[guest.id]
+        system = found.kept.body.get("system") or {}
+        status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
+        distribution = system.get("id") or systems.get(guest.id) or _distribution(guest)
+        cluster, updates = clusters.get(guest.cluster_pk or "", ""), "" if guest.template else updates_of(found)
+        entries.append(
+            Entry(
+                guest, status, cluster, split_tags(guest.tags), distribution, system.get("version", ""), found, updates
+            )
+        )
+    return entries
+
+
+def updates_of(found: Assessment) -> Updates:
+    """Return one word for the upkeep of a guest or host."""
+    return "security" if found.state == "pending" and found.waits.security else found.state
+
+
+def _distribution(guest: GuestSummary) -> str:
+    """Return what Proxmox VE knows; for a virtual machine its type names only the kernel."""
+    if guest.kind == "lxc":
+        return guest.ostype or UNKNOWN
+    return "windows" if guest.ostype.startswith("w") else UNKNOWN
+
+
+def find(entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
+    """Return the guests that match; unless another order is wanted, an exact name or VMID comes first."""
+    found = [entry for entry in entries if _passes(entry, query)]
+    if words := set(query.q.casefold().split()):
+        found = [entry for entry in found if all(map(_text(entry).__contains__, words))]
+        found.sort(key=lambda entry: words.isdisjoint((entry.guest.name.casefold(), str(entry.guest.vmid))))
+    return sorted(found, key=SORT_KEYS[query.sort]) if query.sort else found
+
+
+def choices(entries: Sequence[Entry], query: GuestQuery) -> dict[str, list[str]]:
+    """Return the values of each filter; the chosen one is among them even if no guest has it."""
+    found = {
+        "tag": {tag for entry in entries for tag in entry.tags},
+        "node": {entry.guest.node for entry in entries},
+        "cluster": {entry.cluster for entry in entries},
+        "distribution": {entry.distribution for entry in entries},
+        "status": {"running", "stopped", UNKNOWN} | {entry.status for entry in entries},
+    }
+    return {name: sorted((values | {getattr(query, name)}) - {""}) for name, values in found.items()}
+
+
+def _passes(entry: Entry, query: GuestQuery) -> bool:
+    return (
+        (not query.tag or query.tag.lower() in entry.tags)
+        and query.node in ("", entry.guest.node)
+        and query.cluster in ("", entry.cluster)
+        and query.distribution in ("", entry.distribution)
+        and query.status in ("", entry.status)
+        and (
+            query.updates in ("", entry.updates)
+            or (query.updates == "reboot" and bool(entry.upkeep.brief["restart_required"]))
+        )
+    )
+
+
+def _text(entry: Entry) -> str:
+    guest = entry.guest
+    place = f"{guest.node} {entry.cluster} {guest.pool or ''}"
+    return f"{guest.name} {guest.vmid} {guest.tags} {place} {entry.distribution}".casefold()

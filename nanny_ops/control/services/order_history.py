@@ -1,0 +1,68 @@
+"""Orders with the names that people know their targets and authors by."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, get_args
+
+from nanny_ops.control.services.order_kind import to_order
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.services.scheduled_scan import SURVEYOR
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import order_history as store
+from nanny_ops.control.store import proxmox
+from nanny_ops.control.store import user as users
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.protocol.operation import Kind
+from nanny_ops.protocol.order import Order
+
+#: Kinds of orders that concern machines.
+KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
+
+
+@dataclass(frozen=True)
+class NamedOrder:
+    """An order; ``guest_id`` is empty unless its target is a known guest."""
+
+    order: Order
+    team_id: str
+    name: str
+    node: str
+    guest_id: str
+    author: str
+
+
+def visible(who: Person, kind: str = "", *, scans: bool = False, **narrower: Any) -> store.Filter:
+    """Return the filter for a person's teams, by default without scheduled scans."""
+    kinds = [name for name in KINDS if kind in ("", name)]
+    return store.Filter(teams=list(who.teams), kinds=kinds, not_by="" if scans else SURVEYOR, **narrower)
+
+
+def page(tx: Tx, wanted: store.Filter, limit: int, offset: int = 0) -> tuple[list[NamedOrder], int]:
+    """Return a page, newest first, and how many there are."""
+    found, total = store.page(tx, wanted, limit, offset)
+    return with_names(tx, found), total
+
+
+def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
+    """Look up the names for a page of orders."""
+    known = agents.some(tx, {order.agent_id for order in found})
+    authors = {key: author_of(tx, key) for key in {order.created_by for order in found}}
+    named = []
+    for order in found:
+        agent, spec = known.get(order.agent_id), order.request
+        guest = proxmox.known_guest(tx, agent.cluster_pk or agent.id, order.vmid) if agent and order.vmid else None
+        if guest is not None and guest.team_id != order.team_id:
+            guest = None
+        node = agent.hostname if agent else ""
+        target = node if order.target == "host" else order.target.replace(":", "/")
+        name = spec.get("name") or spec.get("playbook") or (guest.name if guest else spec.get("node") or target)
+        guest_id = guest.id if guest else ""
+        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, authors[order.created_by]))
+    return named
+
+
+def author_of(tx: Tx, created_by: str) -> str:
+    """Return the e-mail address of a user, or what else placed an order."""
+    user = users.get(tx, created_by)
+    return user.email if user else "scheduled scan" if created_by == SURVEYOR else created_by

@@ -1,0 +1,66 @@
+"""What needs attention in a fleet, apart from the updates of guests, and what was done lately."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.services import agent as agent_service
+from nanny_ops.control.services import breaker, fleet, order_history, upkeep
+from nanny_ops.control.services.capacity import bounds_of
+from nanny_ops.control.services.order_history import NamedOrder
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.services.upkeep import Assessment
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import order_history as orders
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.storage import StorageFilter
+from nanny_ops.control.store.task import TaskFilter
+from nanny_ops.protocol.agent import Agent
+from nanny_ops.protocol.clock import micros, stamp
+
+#: How long a failure needs attention: that of Friday night is still there on Monday.
+FAILURES_FOR = timedelta(days=3)
+#: Examples of each kind.
+SHOWN = 5
+
+
+@dataclass(frozen=True)
+class Overview:
+    """The state of a person's teams; ``hosts`` by the id of their agent, ``last_day`` counts orders by status."""
+
+    clusters: list[dict[str, Any]]
+    nodes: list[dict[str, Any]]
+    full_storages: list[dict[str, Any]]
+    failed_tasks: list[dict[str, Any]]
+    agents: list[Agent]
+    hosts: dict[str, Assessment]
+    failures: list[NamedOrder]
+    failure_count: int
+    recent: list[NamedOrder]
+    last_day: dict[str, int]
+
+
+def load(tx: Tx, who: Person, settings: Settings, now: datetime) -> Overview:
+    """Return the overview."""
+    active = [agent for agent in agents.page(tx, who.teams, upkeep.EVERY, 0)[0] if agent.status != "revoked"]
+    doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
+    resting = breaker.resting(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
+    failures, count = orders.standing_failures(tx, order_history.visible(who), micros(now - FAILURES_FOR), SHOWN)
+    last_day = order_history.visible(who, since=micros(now - timedelta(days=1)))
+    tasks = fleet.tasks(tx, who, SHOWN, 0, TaskFilter(), now).items
+    return Overview(
+        clusters=fleet.clusters(tx, who, fleet.MOST, 0, "", now).items,
+        nodes=fleet.nodes(tx, who, fleet.MOST, 0, "", "", now, gone=False).items,
+        full_storages=fleet.storages(tx, who, fleet.MOST, 0, StorageFilter(full=True), now).items,
+        failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
+        agents=[
+            agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id))
+            for row in active
+        ],
+        hosts=upkeep.assess(tx, active, (), (), now),
+        failures=order_history.with_names(tx, failures),
+        failure_count=count,
+        recent=order_history.page(tx, last_day, SHOWN)[0],
+        last_day=orders.count_by_status(tx, last_day),
+    )

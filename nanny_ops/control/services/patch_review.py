@@ -1,0 +1,104 @@
+"""Review before patching: a dry run of picked targets, the same with other exclusions, then the patch as shown."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from nanny_ops.control.services import patch_batch as batches
+from nanny_ops.control.services import preview, upkeep
+from nanny_ops.control.services.patch_batch import MOST, Picked
+from nanny_ops.control.store import patch_batch as batch_store
+from nanny_ops.control.store import patch_review as store
+from nanny_ops.control.store.agent import Agent
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.store.patch_batch import Batch
+from nanny_ops.control.store.selection import GuestSummary
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import BatchRequest, Select
+
+DRY_RUN = PatchTerms(mode="dry-run")
+
+
+class Proposal(NamedTuple):
+    """The arguments of :func:`.patch_batch.plan`."""
+
+    request: BatchRequest
+    picked: Picked
+
+
+def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Proposal:
+    """Return a dry run of exactly these guests. Raises ValidationFailed."""
+    if not guests:
+        raise ValidationFailed("Select at least one guest.")
+    if len(guests) > MOST:
+        raise ValidationFailed(f"{len(guests)} guests are selected, and a batch may have {MOST}. Narrow the filter.")
+    if len({guest.team_id for guest in guests}) > 1:
+        raise ValidationFailed("These guests belong to several teams. Select the guests of one team.")
+    select = Select(vmids=sorted({guest.vmid for guest in guests}))
+    request = BatchRequest(
+        order=replace(DRY_RUN, start_stopped=start_stopped), select=select, team_id=guests[0].team_id
+    )
+    return Proposal(request, {(guest.scope, f"{guest.kind}:{guest.vmid}"): "" for guest in guests})
+
+
+def of_host(agent: Agent) -> Proposal:
+    """Return a dry run of an agent's host."""
+    request = BatchRequest(order=DRY_RUN, select=Select(agents=[agent.id]), team_id=agent.team_id)
+    return Proposal(request, {(agent.cluster_pk or agent.id, upkeep.host_key(agent.id)): ""})
+
+
+def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
+    """Return a dry run of a batch's targets, with the wanted exclusions and protection."""
+    picked = {upkeep.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
+    terms = replace(_terms(batch, wanted), mode="dry-run", exclude=wanted.exclude, security_only=wanted.security_only)
+    return _proposal(batch, terms, picked)
+
+
+def as_shown(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
+    """Return the patch that a batch of dry runs shows, with the wanted protection.
+
+    ``seen`` is the number of completed dry runs that were reviewed. Raises Conflict unless that is what would be done.
+    """
+    terms, orders = _terms(batch, wanted), batch_store.orders(tx, batch.id)
+    completed = [order for order in orders if order.status == Status.COMPLETED]
+    if terms.mode != "dry-run" or any(order.status in OPEN for order in orders):
+        raise Conflict("Only a dry run that has ended can be applied. Wait for its end, or cancel the rest of it.")
+    if (set(wanted.exclude), wanted.security_only) != (set(terms.exclude), terms.security_only):
+        raise Conflict("You have changed the exclusions. Repeat the dry run to see their effect; nothing was ordered.")
+    if len(completed) != seen:
+        raise Conflict("Another result has arrived. Review the packages again; nothing was ordered.")
+    idle = {order.id for order in completed if not (order.result or {}).get("package_count")}
+    if len(idle) == len(completed):
+        raise Conflict("The dry run shows nothing to install.")
+    # A target whose dry run failed stays in, so that it is listed as left out.
+    picked = {upkeep.place(tx, order): order.id for order in orders if order.id not in idle}
+    defaults = {name: getattr(DRY_RUN, name) for name in preview.TAKEN}
+    return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
+
+
+def left(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:
+    """Count the targets by name, keyword and reason of a package that was left.
+
+    A patch as shown looks only at the packages that were shown, so what its dry run has left counts too.
+    """
+    pairs = [(order.request.get("as_shown", ""), order.id) for order in orders if order.result is not None]
+    reports = store.left(tx, {key for pair in pairs for key in pair})
+    counts: Counter[tuple[str, str, str]] = Counter()
+    for pair in pairs:
+        by_name = {package["name"]: package for key in pair for package in reports.get(key, ())}
+        counts.update((name, package.get("why", ""), package.get("reason", "")) for name, package in by_name.items())
+    return sorted(counts.items())
+
+
+def _terms(batch: Batch, wanted: PatchTerms) -> PatchTerms:
+    return replace(batches.to_response(batch, []).order, protect=wanted.protect, expires_at="")
+
+
+def _proposal(batch: Batch, terms: PatchTerms, picked: Picked) -> Proposal:
+    # The dry run itself has changed what is known of updates.
+    select = replace(batches.to_response(batch, []).select, updates="")
+    return Proposal(BatchRequest(order=terms, select=select, all=True, team_id=batch.team_id), picked)

@@ -1,0 +1,88 @@
+"""What is known of the upkeep of one guest or host: its agent, updates, holds and orders."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from nanny_ops.control.services import end_of_life, hold, order_history, upkeep
+from nanny_ops.control.services.agent import seen_by
+from nanny_ops.control.services.end_of_life import EndOfLife
+from nanny_ops.control.services.order_history import NamedOrder
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.services.upkeep import Assessment
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import package_exception, patch_review, proxmox, selection
+from nanny_ops.control.store.agent import Agent
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.package import Package
+from nanny_ops.control.store.package_exception import Held, Tagged
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.patch_report import System
+
+#: Orders in the history.
+HISTORY = 15
+
+
+@dataclass(frozen=True)
+class TargetDetail:
+    """A target; ``agent`` carries out its orders, and ``guest`` is None for that agent's host."""
+
+    team_id: str
+    agent: Agent | None
+    guest: proxmox.Guest | None
+    upkeep: Assessment
+    system: System | None
+    support: EndOfLife
+    packages: list[Package]
+    holds: list[Held]
+    orders: list[NamedOrder]
+
+
+def agent_on(tx: Tx, resource: proxmox.Guest | proxmox.Node) -> Agent | None:
+    """Return the agent on a node or on the node of a guest; another node's agent may be the one that reports it."""
+    reporting = selection.reporting(tx, [resource.team_id])
+    is_guest = isinstance(resource, proxmox.Guest)
+    found = reporting.get((resource.scope, resource.node if isinstance(resource, proxmox.Guest) else resource.name))
+    if found is None and resource.reported_by not in reporting.values() and (is_guest or resource.body.get("local")):
+        found = resource.reported_by  # an older agent, which reports object by object
+    agent = agents.get(tx, found or "", [resource.team_id])
+    return agent if agent and agent.status != "revoked" else None
+
+
+def of_guest(tx: Tx, who: Person, guest_id: str, now: datetime) -> TargetDetail:
+    """Return the detail of a guest. Raises NotFound."""
+    guest = proxmox.guest(tx, guest_id, who.teams)
+    if guest is None:
+        raise NotFound(f"There is no guest '{guest_id[:64]}'.")
+    enrolled, _ = agents.page(tx, [guest.team_id], upkeep.EVERY, 0)
+    members = [agent for agent in enrolled if (agent.cluster_pk or agent.id) == guest.scope]
+    assessed = upkeep.assess(tx, (), [guest], upkeep.unreported(tx, [guest], now), now)[guest.id]
+    return _detail(tx, who.within(guest.team_id), guest, members, assessed, now)
+
+
+def of_host(tx: Tx, who: Person, agent_id: str, now: datetime) -> TargetDetail:
+    """Return the detail of an agent's host. Raises NotFound."""
+    agent = seen_by(tx, who, agent_id)
+    return _detail(tx, who.within(agent.team_id), None, [agent], upkeep.assess(tx, [agent], (), (), now)[agent.id], now)
+
+
+def _detail(
+    tx: Tx, who: Person, guest: proxmox.Guest | None, members: list[Agent], assessed: Assessment, now: datetime
+) -> TargetDetail:
+    target, place = (f"{guest.kind}:{guest.vmid}", Tagged(guest.id, guest.tags)) if guest else ("host", None)
+    active = [agent for agent in members if agent.status != "revoked"]
+    system = System(**assessed.kept.body["system"]) if assessed.kept.body.get("system") else None
+    exceptions = package_exception.active(tx, who.chosen, micros(now))
+    since = guest.created_at if guest else 0  # before that, another guest may have had its VMID
+    history = order_history.visible(who, target=target, agents=[agent.id for agent in members], since=since)
+    return TargetDetail(
+        team_id=who.chosen,
+        agent=agent_on(tx, guest) if guest else next(iter(active), None),
+        guest=guest,
+        upkeep=assessed,
+        system=system,
+        support=end_of_life.judge(system, now.date()),
+        packages=patch_review.waiting(tx, [agent.id for agent in active], target),
+        holds=[row for row in exceptions if members and hold.of([row], members[0], place, target)],
+        orders=order_history.page(tx, history, HISTORY)[0],
+    )

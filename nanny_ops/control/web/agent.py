@@ -1,0 +1,44 @@
+"""Agents and their hosts."""
+
+from fastapi import Response
+
+from nanny_ops.control.api import agent as api
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.services import target_detail, upkeep
+from nanny_ops.control.store import agent as store
+from nanny_ops.control.web.page import AsVisit, make_router
+
+router = make_router("/console/agents")
+
+
+@router.get("")
+async def list_agents(visit: AsVisit, paging: Paging) -> Response:
+    """Show agents with the updates of their hosts."""
+    listed = await api.list_agents(visit.who, visit.control, paging)
+    ids = [agent.agent_id for agent in listed.items]
+    hosts = await visit.control.database.read(
+        lambda tx: upkeep.assess(tx, list(store.some(tx, ids).values()), (), (), visit.now)
+    )
+    return visit.render("agent_list.html", listed=listed, hosts=hosts)
+
+
+@router.get("/{agent_id}")
+async def show_agent(visit: AsVisit, agent_id: str) -> Response:
+    """Show an agent, its policy and its host."""
+    agent = await api.get_agent(agent_id, visit.who, visit.control)
+    target = await visit.control.database.read(lambda tx: target_detail.of_host(tx, visit.who, agent_id, visit.now))
+    return visit.render("agent.html", agent=agent, target=target)
+
+
+@router.post("/{agent_id}/revoke")
+async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
+    """Revoke an agent."""
+    await api.revoke_agent(agent_id, visit.who, visit.control)
+    return visit.back("The agent is revoked.")
+
+
+@router.post("/{agent_id}/resume")
+async def resume_agent(visit: AsVisit, agent_id: str) -> Response:
+    """Resume a node that was paused after failures."""
+    await api.resume_agent(agent_id, visit.who, visit.control)
+    return visit.back("Orders on this node continue.")

@@ -1,0 +1,18 @@
+"""What has happened in the fleet."""
+
+from fastapi import Response
+
+from nanny_ops.control.api import event as api
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.services.change import KINDS
+from nanny_ops.control.web.page import AsVisit, make_router
+
+router = make_router()
+
+
+@router.get("/events")
+async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Response:
+    """Show events, newest first."""
+    listed = await api.list_events(visit.who, visit.control, paging, kind)
+    nouns = sorted({name.partition(".")[0] for name in KINDS})
+    return visit.render("event_list.html", listed=listed, kind=kind, nouns=nouns)

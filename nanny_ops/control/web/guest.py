@@ -1,0 +1,84 @@
+"""The list of guests, and one guest."""
+
+from typing import Annotated, Any
+
+from fastapi import Depends, Request, Response
+
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.services import event, fleet, guest_search, snapshot, target_detail
+from nanny_ops.control.services.guest_search import Entry, GuestQuery
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.snapshot import LIVING, Filter
+from nanny_ops.control.web import chart, shared_read
+from nanny_ops.control.web.download import csv_file
+from nanny_ops.control.web.page import AsVisit, Visit, make_router, parse
+from nanny_ops.protocol.clock import stamp_micros
+
+router = make_router("/console/guests")
+COLUMNS = (
+    "vmid", "name", "type", "node", "cluster", "pool", "status", "tags", "distribution", "version",
+    "updates", "pending", "security", "checked_at",
+)  # fmt: skip
+
+
+async def _read_query(request: Request) -> GuestQuery:
+    return parse(GuestQuery, {name: value[:255] for name, value in request.query_params.items()})
+
+
+Wanted = Annotated[GuestQuery, Depends(_read_query)]
+
+
+async def all_guests(visit: Visit) -> list[Entry]:
+    """Return the guests that a person may see."""
+    return await shared_read.read(visit, "guests", lambda tx: guest_search.load(tx, visit.who, visit.now))
+
+
+@router.get("")
+async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response:
+    """Show a page of the guests that match."""
+    entries = await all_guests(visit)
+    found = guest_search.find(entries, query)
+    listed = paging.of(found[paging.offset : paging.offset + paging.limit], len(found))
+    choices = guest_search.choices(entries, query)
+    return visit.render("guest_list.html", listed=listed, query=query, choices=choices, everyone=len(entries))
+
+
+@router.get("/list.csv")
+async def download_guests(visit: AsVisit, query: Wanted) -> Response:
+    """Download all guests that match."""
+    return csv_file("guests", COLUMNS, map(_row, guest_search.find(await all_guests(visit), query)))
+
+
+def _row(entry: Entry) -> tuple[object, ...]:
+    guest, upkeep = entry.guest, entry.upkeep
+    counts = (None, None) if upkeep.state == "unknown" else (upkeep.pending, upkeep.security)
+    identity = (guest.vmid, guest.name, guest.kind, guest.node, entry.cluster, guest.pool, entry.status)
+    system = (" ".join(entry.tags), entry.distribution, entry.version)
+    return *identity, *system, entry.updates, *counts, stamp_micros(upkeep.kept.looked_at)
+
+
+@router.get("/{guest_id}")
+async def show_guest(visit: AsVisit, guest_id: str, period: chart.Period = "") -> Response:
+    """Show all that is known of a guest."""
+    who, now = visit.who, visit.now
+
+    def read(tx: Tx) -> dict[str, Any]:
+        row = fleet.measured(tx, who, "guest", guest_id)
+        events, _ = event.page(tx, who, 200, 0, "guest", fleet.object_of(row), 0)
+        return {
+            "guest": fleet.guest(tx, who, guest_id, now),
+            "target": target_detail.of_guest(tx, who, guest_id, now),
+            "usage": chart.read(tx, row, period, now),
+            "protections": snapshot.page(tx, who, Filter(guest_id=guest_id, states=LIVING), 50, 0, now)[0],
+            "events": [found for found in events if found["id"] == guest_id][:8],
+        }
+
+    return visit.render("guest.html", **await visit.control.database.read(read))
+
+
+@router.get("/{guest_id}/updates.csv")
+async def download_updates(visit: AsVisit, guest_id: str) -> Response:
+    """Download the pending updates of a guest."""
+    target = await visit.control.database.read(lambda tx: target_detail.of_guest(tx, visit.who, guest_id, visit.now))
+    rows = [(row.name, row.installed, row.candidate, row.security) for row in target.packages]
+    return csv_file("updates", ("package", "installed", "available", "security"), rows)

@@ -1,0 +1,81 @@
+"""Orders of every kind: list, watch, cancel."""
+
+from typing import Any
+
+from fastapi import Response
+
+from nanny_ops.control.api import order as api
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.services import order as service
+from nanny_ops.control.services import order_history, order_kind, patch, patch_review
+from nanny_ops.control.store import operation as operations
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.order_history import State
+from nanny_ops.control.web.download import csv_file
+from nanny_ops.control.web.output import read_progress
+from nanny_ops.control.web.page import AsVisit, Visit, make_router, parse
+from nanny_ops.protocol.operation import GOOD, Kind, Outcome
+
+router = make_router()
+#: Kinds that have a page of their own.
+PAGES = {"investigation": "investigations", "rollout": "rollouts", "playbook": "playbook-runs"}
+PACKAGE_COLUMNS = ("name", "old_version", "version", "action", "security", "repository")
+
+
+@router.get("/orders")
+async def list_orders(
+    visit: AsVisit, paging: Paging, kind: str = "", state: State = "", scans: bool = False
+) -> Response:
+    """Show orders, newest first."""
+    wanted = order_history.visible(visit.who, kind, state=state, scans=scans)
+    found = await visit.control.database.read(lambda tx: order_history.page(tx, wanted, paging.limit, paging.offset))
+    chosen = {"kind": kind, "state": state, "scans": scans}
+    return visit.render("order_list.html", listed=paging.of(*found), kinds=list(order_history.KINDS), **chosen)
+
+
+@router.get("/orders/{order_id}")
+async def show_order(visit: AsVisit, order_id: str) -> Response:
+    """Show an order while it runs, and its result."""
+    order = await visit.control.database.read(lambda tx: service.get(tx, visit.who, order_id))
+    if order.kind in PAGES:
+        return visit.redirect(f"/console/{PAGES[order.kind]}/{order.id}")
+
+    def read(tx: Tx) -> dict[str, Any]:
+        children = [] if order.agent_id else operations.page(tx, None, visit.who.teams, 200, 0, batch_id=order.id)[0]
+        row, *rows = order_history.with_names(tx, [order, *children])
+        detail = patch.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
+        return {"row": row, "children": rows, "patch": detail, "left": patch_review.left(tx, [order])}
+
+    values = await visit.control.database.read(read)
+    progress = await read_progress(visit, order) if order.kind == "patch" else None
+    failure = Outcome(order.outcome) if order.outcome and order.outcome in set(Outcome) - GOOD else None
+    return visit.render("order.html", **values, progress=progress, failure=failure)
+
+
+@router.get("/orders/{order_id}/packages.csv")
+async def download_packages(visit: AsVisit, order_id: str) -> Response:
+    """Download the packages that a patch has changed, or would change."""
+    found = await api.get_order_as(visit.control, visit.who, order_id, "patch")
+    rows = [[getattr(change, name) for name in PACKAGE_COLUMNS] for change in found.package_list or ()]
+    return csv_file(found.id, PACKAGE_COLUMNS, rows)
+
+
+@router.post("/orders/{order_id}/cancel")
+async def cancel_order(visit: AsVisit, order_id: str) -> Response:
+    """Cancel an order."""
+    await api.cancel_order_as(visit.control, visit.who, order_id)
+    return visit.back()
+
+
+@router.post("/reboots")
+async def create_reboot(visit: AsVisit) -> Response:
+    """Order a reboot."""
+    return await place(visit, "reboot")
+
+
+async def place(visit: Visit, kind: Kind) -> Response:
+    """Place the order that a form describes, once however often it is sent, and go to its page."""
+    sent = await visit.request.form()
+    request = parse(order_kind.find(kind).request, dict(sent))
+    order, _ = await api.place_order(visit.control, visit.who, kind, request, str(sent.get("key", "")))
+    return visit.redirect(f"/console/{PAGES.get(kind, 'orders')}/{order.id}")
