@@ -8,6 +8,7 @@ from typing import Any, Protocol, TypeVar
 
 import msgspec
 
+from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.operation import GOOD, Kind, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
@@ -60,6 +61,7 @@ class Finding:
     may_run: bool = False
     #: What has become of snapshots that were to be removed.
     removals: list[Removal] = field(default_factory=list)
+    reading: ClusterReading | None = None
 
     @property
     def success(self) -> bool:

@@ -24,6 +24,7 @@ WIDER = frozenset({"--all", "--gone"})
 MANY = {
     "nanny-ops audit list": "entries",
     "nanny-ops event list": "events",
+    "nanny-ops node patch list": "maintenances",
     "nanny-ops patch list": "patch orders",
     "nanny-ops patch batch list": "batches",
     "nanny-ops play list": "reports of plays",

@@ -40,7 +40,7 @@ COLUMNS: dict[str, Column] = {
     "when": ("created_at", age),
 }
 #: Removals of snapshots are placed by ``nanny-ops snapshot prune``: one request may come to many orders.
-PLACEABLE = [kind for kind in get_args(Kind) if kind != "prune"]
+PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
 OrderId = Annotated[str, whole_id("ORDER", "orders")]
 
 

@@ -14,6 +14,7 @@ from nanny_ops.cli.choice import choice as one_of
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.patch_view import follow
+from nanny_ops.cli.patch_wait import Waiter
 from nanny_ops.cli.short_id import completing
 from nanny_ops.cli.table import AsJson, show_one
 from nanny_ops.client import Client
@@ -143,24 +144,34 @@ class Typed:
     ] = None
     probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=AROUND)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
+    wait: Annotated[bool, typer.Option("--wait", help="Wait; the exit code tells the end.", rich_help_panel=AROUND)] = (
+        False
+    )
+    quiet: Annotated[bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=AROUND)] = (
+        False
+    )
     as_json: AsJson = False
 
 
 def run(**given: Any) -> None:
     """Order a dry run, or with --apply an update, on one target or a selection."""
     typed = Typed(**given)
+    if (typed.wait or typed.quiet) and (typed.watch or typed.preview):
+        raise SettingsError("--wait and --quiet go with neither --watch nor --preview; leave one out.")
+    if typed.quiet and typed.as_json:
+        raise SettingsError("--quiet prints no result; use --wait with --json.")
     order, select, less = parse(typed)
     if not (typed.every or typed.preview or less) and _is_single(select, typed.guest):
         guest = typed.guest or str((select.get("vmids") or [""])[0])
         bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
-        _run_one(typed.agent, guest, order | bound, watch=typed.watch, as_json=typed.as_json)
+        _run_one(typed, guest, order | bound)
         return
     if typed.as_shown:
         raise SettingsError("--as-shown is for one target: give --guest, or --agent for a host.")
     if typed.guest:
         raise SettingsError("--guest is for one guest; with options of selection give --vmid or --name.")
     body = {"order": order, "select": select, "exclude": less, "all": typed.every, "dry": typed.preview}
-    _run_many(typed.agent, body, watch=typed.watch, as_json=typed.as_json)
+    _run_many(typed, body)
 
 
 #: typer reads the options of a command from its signature: here they are the fields of a class.
@@ -223,11 +234,14 @@ def _less(typed: Typed) -> dict[str, Any]:
     return {**_given(named), **choice.numbers(typed.exclude_vmid)}
 
 
-def _run_one(agent: str, guest: str, order: dict[str, Any], *, watch: bool, as_json: bool) -> None:
+def _run_one(typed: Typed, guest: str, order: dict[str, Any]) -> None:
+    agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         agent_id, vmid = aim(client, agent, guest)
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
-        if watch:
+        if typed.wait or typed.quiet:
+            Waiter(client, typed.quiet, as_json).for_order(operation.id, guest or agent)
+        elif typed.watch:
             follow(client, operation, as_json=as_json)
         elif as_json:
             show_one(asdict(operation), as_json=True)
@@ -235,14 +249,17 @@ def _run_one(agent: str, guest: str, order: dict[str, Any], *, watch: bool, as_j
             typer.echo(operation.id)
 
 
-def _run_many(agent: str, body: dict[str, Any], *, watch: bool, as_json: bool) -> None:
+def _run_many(typed: Typed, body: dict[str, Any]) -> None:
     """Place a batch; the exit code is 4 where nothing fits."""
+    agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         if agent:
             select = {**body["select"], "agents": [agents.find(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
         batch = client.place_batch(body, key=str(uuid.uuid4()))
-        if watch and batch.placed and not batch.dry:
+        if typed.wait or typed.quiet:
+            Waiter(client, typed.quiet, as_json).for_batch(batch)
+        elif typed.watch and batch.placed and not batch.dry:
             follow_batch(client, batch, as_json=as_json)
             return
     show_batch(batch, as_json=as_json)

@@ -2,12 +2,13 @@
 
 import json
 from collections.abc import Iterable, Mapping
+from importlib import import_module
 from typing import Annotated, Any, get_args
 
 import typer
 
 from nanny_ops.cli.choice import choice
-from nanny_ops.cli.command_group import Noun
+from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.detail import show_detail
 from nanny_ops.cli.list_follower import Every, Watched, follow
@@ -21,8 +22,23 @@ from nanny_ops.protocol.inventory import FactState
 from nanny_ops.protocol.proxmox import GuestKind, GuestStatus, StorageStatus
 from nanny_ops.protocol.units import measured, percent, rate, release, share, size
 
+
+class NodeGroup(NounGroup):
+    """The commands of ``node``; ``patch`` is loaded only when it is asked for."""
+
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return all commands."""
+        return [*super().list_commands(ctx), "patch"]
+
+    def get_command(self, ctx: Any, cmd_name: str) -> Any:
+        """Return a command by its name."""
+        if cmd_name == "patch":
+            return typer.main.get_command(import_module("nanny_ops.cli.maintenance").app)
+        return super().get_command(ctx, cmd_name)
+
+
 cluster = Noun("Proxmox VE clusters.")
-node = Noun("Proxmox VE nodes.")
+node = Noun("Proxmox VE nodes.", cls=NodeGroup)
 guest = Noun("Containers and virtual machines.")
 storage = Noun("Storages of each node.")
 task = Noun("Failed tasks of Proxmox VE.")

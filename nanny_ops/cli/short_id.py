@@ -18,6 +18,7 @@ LISTS = {
     "batch": "patch-batches",
     "reboot": "reboots",
     "rollout": "rollouts",
+    "maintenance": "maintenances",
     "inv": "investigations",
     "update": "updates",
     "exception": "package-exceptions",

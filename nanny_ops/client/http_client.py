@@ -20,6 +20,7 @@ from nanny_ops.client.connection_error import diagnosis, misunderstood
 from nanny_ops.client.enrollment import EnrollmentCalls
 from nanny_ops.client.fleet import FleetCalls
 from nanny_ops.client.investigation import InvestigationCalls
+from nanny_ops.client.maintenance import MaintenanceCalls
 from nanny_ops.client.order import OrderCalls
 from nanny_ops.client.patch import PatchCalls
 from nanny_ops.client.playbook import PlaybookCalls
@@ -55,6 +56,7 @@ class Client(
     EnrollmentCalls,
     FleetCalls,
     InvestigationCalls,
+    MaintenanceCalls,
     OrderCalls,
     PatchCalls,
     PlaybookCalls,

@@ -23,6 +23,7 @@ from nanny_ops.machine.policy import HOST, INVESTIGATION, MOST_SIGNERS, READING,
 from nanny_ops.machine.policy import load as load_policy
 from nanny_ops.machine.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.verbs import (
+    DrainJob,
     HelperFacts,
     Job,
     KeySignature,
@@ -34,7 +35,7 @@ from nanny_ops.machine.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.protocol import restart
+from nanny_ops.protocol import drain, restart
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import LONGEST_TIMEOUT, OUTPUT_CAP
 from nanny_ops.protocol.probe import MOST_PROBES
@@ -176,7 +177,18 @@ class Authorizer:
         check_shape(job)
         if isinstance(job, ScriptJob):
             return self._authorize_script(job)
+        if isinstance(job, DrainJob):
+            return self._authorize_drain(job)
         self._permit(job.kind, HOST if job.vmid is None else str(job.vmid))
+        return job
+
+    def _authorize_drain(self, job: DrainJob) -> DrainJob:
+        try:
+            forbidden = drain.spec_problem(job.spec) or self.policy().refuses_drain(job.spec, self.now())
+        except SettingsError as error:
+            raise _refusal(error.message) from error
+        if forbidden:
+            raise _refusal(forbidden)
         return job
 
     def _authorize_script(self, job: ScriptJob) -> ScriptJob:

@@ -44,6 +44,7 @@ PROGRAMS: dict[str, tuple[str, tuple[str, ...]]] = {
     "pct": ("pct", ()),
     "qm": ("qm", ()),
     "pvesh": ("pvesh", ()),
+    "ha-manager": ("ha_command", ()),
     "pveum": ("pveum", ()),
     "pvecm": ("pvecm", ("pvecm",)),
     "pveversion": ("pvecm", ("pveversion",)),
@@ -283,18 +284,26 @@ class Lab:
         first = next(iter(nodes))
 
         def answer(request: Request) -> Reply:
-            if request.target.startswith(lab_client.UNLOCK):
+            if request.target.startswith((lab_client.UNLOCK, lab_client.HA_MODE)):
                 given = request.headers.get(lab_client.PASSWORD_HEADER.lower(), "")
-                return self._unlock(int(request.target.removeprefix(lab_client.UNLOCK)), given, password)
+                return self._change(request.target, given, password)
             return nodes[request.headers[lab_client.NODE_HEADER.lower()]](request)
 
         port = self.server.listen(answer, self._contexts[first], self.address)
         lab_client.Key(port, str(self.ca_file), password, self.plan.version, self.address).write(self.home)
 
-    def _unlock(self, vmid: int, given: str, password: str) -> Reply:
+    def _change(self, target: str, given: str, password: str) -> Reply:
         if not secrets.compare_digest(given, password):
             return Reply(403, "only for the lab's own programs", b"")
-        self.cluster.update(vmid, lock=None)
+        verb, name = target.split("/")[-2:]
+        if target.startswith(lab_client.UNLOCK):
+            self.cluster.update(int(name), lock=None)
+        elif name not in self.cluster.nodes:
+            return Reply(500, f"no such cluster node '{name}'", b"")
+        elif verb == "enable":
+            self.cluster.ha_maintenance.add(name)
+        else:
+            self.cluster.ha_maintenance.discard(name)
         return Reply(200, "OK", b"{}")
 
     def _write_programs(self, node: str) -> Path:

@@ -18,8 +18,8 @@ from nanny_ops.lab.command_line import Refused
 FILE = "door.json"
 #: Header with the node on which a stand-in runs.
 NODE_HEADER = "X-Lab-Node"
-#: Beginning of the one address that is no part of Proxmox VE's API, and the header that it asks for.
-UNLOCK, PASSWORD_HEADER = "/lab/unlock/", "X-Lab-Password"
+#: Beginnings of the addresses that are no part of Proxmox VE's API, and the header that they ask for.
+UNLOCK, HA_MODE, PASSWORD_HEADER = "/lab/unlock/", "/lab/ha-mode/", "X-Lab-Password"
 #: Seconds for one answer, for a whole task, and between two looks at it.
 ANSWER, TASK, PAUSE = 60.0, 600.0, 0.05
 #: Beginning of Proxmox VE's sentence -> exit code, which is an error number that happened to be left over.
@@ -94,6 +94,10 @@ class LabClient:
             raise Refused("no lock found trying to remove any lock")
         self._send("POST", f"{UNLOCK}{vmid}", {}, {PASSWORD_HEADER: self.key.password})
 
+    def set_ha_mode(self, verb: str, node: str) -> None:
+        """Enable or disable a node's HA maintenance mode, which no call of the API can do. Raises Declined."""
+        self._send("POST", f"{HA_MODE}{verb}/{quote(node, safe='')}", {}, {PASSWORD_HEADER: self.key.password})
+
     def finish(self, upid: str) -> list[str]:
         """Wait until a task has ended and return its output. Raises Refused with its failure."""
         place = f"/nodes/{upid.split(':')[1]}/tasks/{quote(upid, safe=':@!')}"
@@ -113,7 +117,7 @@ class LabClient:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the lab's CA has no keyUsage, as most clusters' CAs
         connection = http.client.HTTPSConnection(self.key.host, self.key.port, timeout=ANSWER, context=context)
         form = urlencode(parameters, doseq=True)
-        target = (path if path.startswith(UNLOCK) else f"/api2/json{path}") + (
+        target = (path if path.startswith((UNLOCK, HA_MODE)) else f"/api2/json{path}") + (
             f"?{form}" if form and method in {"GET", "DELETE"} else ""
         )
         body = form if method in {"POST", "PUT"} else None

@@ -11,6 +11,7 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.machine.times import Times
 from nanny_ops.machine.times import parse as parse_times
 from nanny_ops.protocol import toml_file
+from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.policy import PolicyReport
 
@@ -70,6 +71,14 @@ class Policy:
         Its time is for :meth:`mistimed` to judge.
         """
         return self._refuses_target(target) if operation in self.operations else _no_operation(operation)
+
+    def refuses_drain(self, spec: DrainSpec, now: datetime) -> str:
+        """Return why a drain order is forbidden; ``times`` never keep guests from coming back."""
+        forbidden = self.refuses_operation("drain", HOST)
+        if forbidden or spec.action != "evacuate":
+            return forbidden
+        guests = (self._refuses_target(str(vmid)) for vmid in spec.guests)
+        return next(filter(None, guests), "") or self.mistimed(now, dry_run=False)
 
     def refuses_command(self, name: str, target: str) -> str:
         """Return the reason why a command of the catalogue may not be read; empty when it may."""

@@ -40,7 +40,7 @@ from nanny_ops.machine.sealed import sealed
 from nanny_ops.machine.session import living, mark
 from nanny_ops.machine.shebang import parse as parse_shebang
 from nanny_ops.machine.target import MARGIN, Call, Target, choose
-from nanny_ops.machine.verbs import Job, JobResult, ProxmoxAccess, PruneJob, RebootJob, RestartJob, ScriptJob
+from nanny_ops.machine.verbs import DrainJob, Job, JobResult, ProxmoxAccess, PruneJob, RebootJob, RestartJob, ScriptJob
 from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
@@ -103,13 +103,21 @@ class Supervisor:
                 return self._run_script(job, journal, stack, begun=begun)
             if not begun:
                 journal.note(seal=self.seal, began=clock.stamp(self.now()))
-            if isinstance(job, RestartJob):
-                if busy and not (self.directory / "started").exists():
-                    return _result(Verdict(Outcome.BLOCKED, busy))
-                return restart(self.directory, job, self.environ.get("PATH", os.defpath))
+            if isinstance(job, RestartJob | DrainJob):
+                return self._run_programs(job, busy)
             if isinstance(job, PruneJob):
                 return PruneRun(self.directory, job, self.connect, self.pace).carry_out(busy)
             return RebootRun(self.directory, job, journal, self.environ, now=self.now).carry_out(stack.close)
+
+    def _run_programs(self, job: RestartJob | DrainJob, busy: str) -> JobResult:
+        if busy and not (self.directory / "started").exists():
+            return _result(Verdict(Outcome.BLOCKED, busy))
+        path = self.environ.get("PATH", os.defpath)
+        if isinstance(job, RestartJob):
+            return restart(self.directory, job, path)
+        from nanny_ops.machine.drain_job import drain  # other jobs need not pay for its import
+
+        return drain(self.directory, job, path, self.connect)
 
     def _occupy(self, job: Job, stack: ExitStack, *, begun: bool) -> str:
         """Hold the target until the stack ends; return why it cannot be had.

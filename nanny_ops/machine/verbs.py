@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Literal
 from nanny_ops.machine.plan import KeySignature as KeySignature
 from nanny_ops.machine.plan import Plan
 from nanny_ops.protocol.diagnosis import DiagnosticStep, Scope, StepResults
+from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, Step
 from nanny_ops.protocol.policy import PolicyReport
@@ -208,9 +209,22 @@ class RestartJob:
     guest: Literal["lxc", "qemu"] = "lxc"
 
 
-Job = ScriptJob | RebootJob | PruneJob | RestartJob
+@dataclass(frozen=True, kw_only=True)
+class DrainJob:
+    """One step of this node's maintenance; its target is always the host."""
+
+    kind: ClassVar[str] = "drain"
+    job_id: str
+    spec: DrainSpec
+    timeout_seconds: int
+    vmid: None = None
+    claim: str = ""
+    guest: Literal["lxc", "qemu"] = "lxc"
+
+
+Job = ScriptJob | RebootJob | PruneJob | RestartJob | DrainJob
 #: Each kind of job by its name.
-JOBS: dict[str, type[Job]] = {kind.kind: kind for kind in (ScriptJob, RebootJob, PruneJob, RestartJob)}
+JOBS: dict[str, type[Job]] = {kind.kind: kind for kind in (ScriptJob, RebootJob, PruneJob, RestartJob, DrainJob)}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -265,6 +279,7 @@ class JobResult:
     after: str = ""
     #: What has become of each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
+    reading: ClusterReading | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -37,6 +37,9 @@ INVESTIGATION = "investigation"
 #: Restarts a service on its host or in a guest.
 RESTART = "restart"
 
+#: Reads its cluster for a maintenance, moves its guests away and brings them back.
+DRAIN = "drain"
+
 #: Reports its policy and its permissions in Proxmox VE again on request.
 QUESTIONS = "questions"
 
@@ -53,5 +56,6 @@ FEATURES: dict[str, str] = {
     PRUNE: "snapshot_keep, snapshot_max_age_hours and the removal of snapshots",
     INVESTIGATION: "investigations",
     RESTART: "restarts of services",
+    DRAIN: "node maintenance",
     QUESTIONS: "nothing; it is told of changes sooner",
 }

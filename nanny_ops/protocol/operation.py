@@ -227,10 +227,10 @@ class Outcome(StrEnum):
 GOOD = frozenset({Outcome.OK, Outcome.NOTHING_TO_DO})
 
 #: Kinds of orders that agents run, and all kinds: the control plane runs the others itself.
-Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart"]
-AnyKind = Literal[Kind, "rollout", "playbook", "run"]
+Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart", "drain"]
+AnyKind = Literal[Kind, "maintenance", "rollout", "playbook", "run"]
 #: Kinds of operations that lock their target while they run.
-EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart"})
+EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain"})
 #: A random ID that an agent creates before it starts an order and repeats with each attempt.
 Claim = Annotated[str, MaxLen(64)]
 _VMID = re.compile(r"(?:(?:lxc|qemu|vm|ct)[-/])?([1-9][0-9]{0,8})")

@@ -5,6 +5,7 @@ from nanny_ops.protocol.agent import Agent, AgentDetail
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 from nanny_ops.protocol.audit import AuditEntry
 from nanny_ops.protocol.chat import ChatEvent, ChatReceipt, ChatRequest, ChatSession
+from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.enrollment import (
     AgentIdentity,
     AgentStatus,
@@ -28,6 +29,7 @@ from nanny_ops.protocol.investigation import (
     InvestigationTurn,
 )
 from nanny_ops.protocol.legacy import LegacyMetrics
+from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, OutputChunk, Renew
 from nanny_ops.protocol.order import Order, OrderRecord, OrderResult, OrderResultAnswer
@@ -98,6 +100,7 @@ REQUESTS = (
     InvestigationRequest,
     AlertNotification,
     RebootRequest,
+    MaintenanceRequest,
     UpdateRequest,
     PruneRequest,
     EnrollmentTokenRequest,
@@ -121,6 +124,7 @@ REPORTS = (
     InvestigationTurn,
     InvestigationReport,
     RebootFailure,
+    DrainResult,
     UpdateResult,
     PruneResult,
     OrderResult,
@@ -134,6 +138,7 @@ EVENTS = (
     PatchRecord,
     InvestigationRecord,
     RebootRecord,
+    DrainSpec,
     UpdateRecord,
     PruneRecord,
     OrderRecord,
@@ -173,6 +178,7 @@ ANSWERS = (
     ChatCompletion,
     Reboot,
     RebootAnswer,
+    Maintenance,
     Release,
     Update,
     Prune,

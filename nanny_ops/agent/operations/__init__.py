@@ -3,6 +3,7 @@
 from typing import ClassVar, Protocol
 
 from nanny_ops.agent.context import Context
+from nanny_ops.agent.operations.drain import Drain
 from nanny_ops.agent.operations.investigate import Investigate
 from nanny_ops.agent.operations.patch import Patch
 from nanny_ops.agent.operations.prune import Prune
@@ -36,4 +37,4 @@ class Operation(Protocol):
         """Remove what is left of a delivered order."""
 
 
-OPERATIONS: tuple[type[Operation], ...] = (Patch, Investigate, Reboot, Update, Prune, Restart)
+OPERATIONS: tuple[type[Operation], ...] = (Patch, Investigate, Reboot, Update, Prune, Restart, Drain)

@@ -25,6 +25,8 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "script": ("/api/patches", "/api/scripts"),
     "signature": ("/api/patches", "/api/scripts", "/api/signing-keys"),
     "reboot": ("/api/reboots",),
+    "maintenance": ("/api/maintenances",),
+    "drain": ("/api/drains",),
     "prune": ("/api/prunes",),
     "snapshot": ("/api/snapshots",),
     "output": ("/api/operations", "/api/patches"),

@@ -55,9 +55,31 @@ class Manager:
         for sid in list(self.api.cluster.ha):
             resource = self.api.cluster.ha[sid]
             guest = self.api.cluster.guests.get(resource.vmid)
-            if guest is not None and resource.managed:
+            if guest is not None and resource.managed and not self._relocate(resource, guest):
                 state = self._carry_out(resource, guest)
                 self._decide(sid, state)
+
+    def _relocate(self, resource: HaResource, guest: Guest) -> bool:
+        """Begin or finish a move, on request or for a node's maintenance mode; return whether there is one."""
+        cluster, home = self.api.cluster, resource.maintenance_node
+        if resource.target and resource.state in ("migrate", "relocate"):
+            cluster.migrate(guest.vmid, resource.target)
+            state = "started" if resource.wanted == "started" else "stopped"
+            home = "" if home == resource.target else home
+            cluster.ha[resource.sid] = replace(resource, state=state, target="", maintenance_node=home)
+            return True
+        usable = [name for name, node in cluster.nodes.items() if node.online and name not in cluster.ha_maintenance]
+        if (group := cluster.ha_groups.get(resource.group)) and group.restricted:
+            usable = [name for name in usable if name in {item.partition(":")[0] for item in group.nodes.split(",")}]
+        target = resource.target
+        if resource.state == "started" and guest.node in cluster.ha_maintenance and usable:
+            target, home = usable[0], home or guest.node
+        elif resource.state == "started" and home in usable:
+            target = home
+        if target:
+            state = "migrate" if guest.kind == "qemu" else "relocate"
+            cluster.ha[resource.sid] = replace(resource, state=state, target=target, maintenance_node=home)
+        return bool(target)
 
     def _carry_out(self, resource: HaResource, guest: Guest) -> str:
         """Do what belongs to a resource's state and return the state after it."""

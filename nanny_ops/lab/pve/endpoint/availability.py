@@ -81,6 +81,7 @@ def _managing(cluster: Cluster, now: int) -> list[Row]:
     rows: list[Row] = [{"id": "master", "type": "master", "node": master} | status]
     for node in cluster.nodes.values():
         state = "active" if node.online else "old timestamp - dead?"
+        state = "maintenance mode" if node.name in cluster.ha_maintenance else state
         status = {"status": f"{node.name} ({state})", "timestamp": now}
         rows.append({"id": f"lrm:{node.name}", "type": "lrm", "node": node.name} | status)
     return rows + [_service(cluster, resource) for resource in cluster.ha.values()]

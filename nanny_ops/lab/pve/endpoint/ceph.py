@@ -1,5 +1,6 @@
 """The calls about Ceph. Recorded is only that it is not installed; its state goes by the schema."""
 
+from dataclasses import replace
 from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route, Row
@@ -10,9 +11,10 @@ from nanny_ops.lab.pve.state.cluster import Ceph
 
 def status(api: Api, _call: Call) -> Any:
     """Answer with how Ceph stands. Raises Refusal where there is none."""
-    ceph = api.cluster.ceph
-    if ceph is None:
-        raise Refusal(500, "binary not installed: /usr/bin/ceph-mon")
+    ceph = _installed(api)
+    if ceph.flags:
+        checks = {**ceph.checks, "OSDMAP_FLAGS": f"{','.join(sorted(ceph.flags))} flag(s) set"}
+        ceph = replace(ceph, checks=checks, health=ceph.health.replace("HEALTH_OK", "HEALTH_WARN"))
     monitors = list(ceph.monitors or api.cluster.nodes)
     return {
         "fsid": ceph.fsid,
@@ -30,6 +32,32 @@ def status(api: Api, _call: Call) -> Any:
     }
 
 
+def flag(api: Api, call: Call) -> Any:
+    """Answer whether a flag is set. Raises Refusal."""
+    return int(call.text("flag") in _installed(api).flags)
+
+
+def set_flag(api: Api, call: Call) -> None:
+    """Set or clear a flag. Raises Refusal."""
+    flags = _installed(api).flags
+    (flags.add if call.flag("value") else flags.discard)(call.text("flag"))
+
+
+def pools(api: Api, _call: Call) -> Any:
+    """Answer with the pools. Raises Refusal."""
+    usual = {"type": "replicated", "pg_num": 128, "crush_rule": 0, "crush_rule_name": "replicated_rule"}
+    return [
+        {"pool": number, "pool_name": name, "size": size, "min_size": least, **usual}
+        for number, (name, (size, least)) in enumerate(_installed(api).pools.items(), 1)
+    ]
+
+
+def _installed(api: Api) -> Ceph:
+    if api.cluster.ceph is None:
+        raise Refusal(500, "binary not installed: /usr/bin/ceph-mon")
+    return api.cluster.ceph
+
+
 def _checks(ceph: Ceph) -> Row:
     return {
         name: {"severity": ceph.health, "summary": {"message": text, "count": 1}, "detail": []}
@@ -37,4 +65,10 @@ def _checks(ceph: Ceph) -> Row:
     }
 
 
-ROUTES = (Route("GET", "/cluster/ceph/status", status), Route("GET", "/nodes/{node}/ceph/status", status))
+ROUTES = (
+    Route("GET", "/cluster/ceph/status", status),
+    Route("GET", "/nodes/{node}/ceph/status", status),
+    Route("GET", "/cluster/ceph/flags/{flag}", flag),
+    Route("PUT", "/cluster/ceph/flags/{flag}", set_flag),
+    Route("GET", "/nodes/{node}/ceph/pool", pools),
+)

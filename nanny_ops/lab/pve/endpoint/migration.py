@@ -1,6 +1,7 @@
 """The calls that move guests to other nodes; a container's disk is copied, a running machine's memory is not."""
 
 import time
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -12,6 +13,7 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.snapshot import check_lock
 from nanny_ops.lab.pve.state.task import Worker
+from nanny_ops.lab.pve.state.volume import Volume
 
 #: Bytes of disk that are copied in a second.
 COPIED = 120_000_000
@@ -24,7 +26,7 @@ def where(api: Api, call: Call) -> Any:
     running = int(reading.running)
     if guest.kind == "lxc":
         return {"running": running, "allowed-nodes": others, "not-allowed-nodes": {}}
-    disks = [{"volid": volume.volid, "size": volume.size, "cdrom": 0} for volume in guest.volumes]
+    disks = [{"volid": volume.volid, "size": volume.size, "cdrom": 0} for volume in _local(api, guest)]
     nothing: dict[str, Any] = {"local_resources": [], "mapped-resources": [], "mapped-resource-info": {}}
     return nothing | {"running": running, "local_disks": disks, "allowed_nodes": others, "not_allowed_nodes": {}}
 
@@ -40,7 +42,21 @@ def migrate(api: Api, call: Call) -> Any:
     if reading.running and not call.flag("online") and not call.flag("restart"):
         what = "container without --online or --restart" if guest.kind == "lxc" else "VM without --online"
         raise Refusal(500, f"can't migrate running {what}")
-    return power.begin(api, call, "migrate", partial(_migrate, api, call))
+    sid = f"{'ct' if guest.kind == 'lxc' else 'vm'}:{guest.vmid}"
+    if sid in api.cluster.ha and api.cluster.ha[sid].managed:
+        return api.tasks.begin(call.node, "hamigrate", guest.vmid, call.caller.who, partial(_request, api, sid, target))
+    kind = "vzmigrate" if guest.kind == "lxc" else "qmigrate"
+    return api.tasks.begin(call.node, kind, guest.vmid, call.caller.who, partial(_migrate, api, call))
+
+
+def _request(api: Api, sid: str, target: str, worker: Worker) -> None:
+    worker.say(f"Requesting HA migration for {sid.upper().replace(':', ' ')} to node {target}")
+    api.cluster.ha[sid] = replace(api.cluster.ha[sid], target=target)
+
+
+def _local(api: Api, guest: Guest) -> list[Volume]:
+    shared = {name for name, storage in api.cluster.storages.items() if storage.shared}
+    return [volume for volume in guest.volumes if volume.storage not in shared]
 
 
 def _migrate(api: Api, call: Call, worker: Worker) -> None:
@@ -63,11 +79,16 @@ def _move(api: Api, call: Call, worker: Worker, say: Any) -> None:
     check_lock(guest)
     if not target.online:
         raise Refusal(500, f"ssh: connect to host {target.ip} port 22: No route to host")
+    if guest.kind == "qemu" and reading.running and _local(api, guest) and not call.flag("with-local-disks"):
+        raise Refusal(500, "can't live migrate attached local disks without with-local-disks option")
     restart = reading.running and call.flag("restart") and guest.kind == "lxc"
     if restart:
         say(f"shutdown {WORD[guest.kind]} {guest.vmid}")
         power.end(api, guest, worker, power.SHUTDOWN_TIMEOUT, force=True)
     say(f"starting migration of {WORD[guest.kind]} {guest.vmid} to node '{target.name}' ({target.ip})")
+    for volume in guest.volumes:
+        if (storage := api.cluster.storages.get(volume.storage)) and not storage.on(target.name):
+            raise Refusal(500, f"storage '{storage.name}' is not available on node '{target.name}'")
     _copy(api, guest, worker, say)
     say("start final cleanup")
     with api.lock:
@@ -83,7 +104,7 @@ def _copy(api: Api, guest: Guest, worker: Worker, say: Any) -> None:
         guest.conf["lock"] = "migrate"
         api.cluster.save(guest, worker.task.pid)
     try:
-        for volume in guest.volumes:
+        for volume in _local(api, guest):
             say(f"found local volume '{volume.volid}' (in current VM config)")
             worker.take(volume.size / COPIED)
             say(f"volume '{volume.volid}' is '{volume.volid}' on the target")

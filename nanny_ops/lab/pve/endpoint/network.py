@@ -32,7 +32,7 @@ def _interfaces(node: Node) -> dict[str, Row]:
 def listing(api: Api, call: Call) -> Any:
     """Answer with the interfaces of a node, or those of one type."""
     found = _interfaces(api.cluster.nodes[call.node])
-    wanted = call.text("type")
+    wanted = call.text("type").removeprefix("any_").removeprefix("local_")
     return api.shuffled([row | {"iface": name} for name, row in found.items() if wanted in {"", row["type"]}])
 
 

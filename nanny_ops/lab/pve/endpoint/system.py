@@ -120,6 +120,7 @@ def replications(api: Api, call: Call) -> Any:
             "fail_count": job.fail_count,
             "duration": job.duration,
         }
+        row |= {"pid": job.pid} if job.pid else {}
         rows.append(row | ({"error": job.error} if job.error else {}) | ({} if job.enabled else {"disable": 1}))
     return rows
 

@@ -16,6 +16,9 @@ class HaResource:
     #: Seconds that a stop was asked for with, which the manager has not seen yet; and those of the stop under way.
     asked: int | None = None
     timeout: int | None = None
+    #: Where it is to move, and the node in maintenance mode that it returns to.
+    target: str = ""
+    maintenance_node: str = ""
 
     @property
     def managed(self) -> bool:

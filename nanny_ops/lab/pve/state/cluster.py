@@ -26,6 +26,9 @@ class Ceph:
     total: int = 6 << 40
     used: int = 2 << 40
     placement_groups: int = 129
+    flags: set[str] = field(default_factory=set)
+    #: ``size`` and ``min_size`` of each pool.
+    pools: dict[str, tuple[int, int]] = field(default_factory=lambda: {"rbd": (3, 2)})
 
 
 @dataclass
@@ -58,6 +61,8 @@ class Cluster:
     replications: dict[str, Replication] = field(default_factory=dict)
     ha: dict[str, HaResource] = field(default_factory=dict)
     ha_groups: dict[str, HaGroup] = field(default_factory=dict)
+    #: Nodes in HA maintenance mode.
+    ha_maintenance: set[str] = field(default_factory=set)
     ceph: Ceph | None = None
     #: True after ``pvecm create``: a cluster of one node is one too.
     created: bool = False

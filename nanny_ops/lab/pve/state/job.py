@@ -43,6 +43,8 @@ class Replication:
     fail_count: int = 0
     duration: float = 0.0
     error: str = ""
+    #: The process of a job that is running.
+    pid: int = 0
 
     @property
     def job_id(self) -> str:

@@ -1,0 +1,163 @@
+"""``nanny-ops node patch``: drain, patch, reboot and refill nodes, one after the other."""
+
+import inspect
+import uuid
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, fields
+from typing import Annotated, Any, get_args, get_type_hints
+
+import typer
+
+from nanny_ops.cli import maintenance_option as option
+from nanny_ops.cli import maintenance_view as view
+from nanny_ops.cli import patch_choice, patch_run
+from nanny_ops.cli.choice import choice
+from nanny_ops.cli.command_group import Noun, NounGroup
+from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import parse_duration
+from nanny_ops.cli.maintenance_option import PANEL
+from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.table import AsJson, Limit, show, show_one
+from nanny_ops.protocol.maintenance import MaintenanceAction
+from nanny_ops.protocol.rollout import RebootRule
+
+Key = Annotated[str, whole_id("MAINTENANCE", "maintenances")]
+Nodes = Annotated[list[str], typer.Argument(metavar="NODE...")]
+Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
+#: Options of ``patch run`` that apply to a node.
+PATCH_OPTIONS = (
+    "exclude", "only", "security_only", "dist_upgrade", "autoremove", "conffiles", "repair", "lock_timeout", "script",
+    "script_args", "timeout", "bake", "pre_hook", "post_hook", "probe", "as_json",
+)  # fmt: skip
+
+
+class RunByDefault(NounGroup):
+    """Takes ``node patch pve1`` as ``node patch run pve1``."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Insert the command where none is named."""
+        named = not args or args[0] in self.commands or args[0] in ctx.help_option_names
+        return super().parse_args(ctx, args if named else ["run", *args])
+
+
+app = Noun("Drain, patch and reboot nodes. 'node patch NODE...' is short for 'run'.", name="patch", cls=RunByDefault)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Typed(patch_run.Typed):
+    """The options, as typed."""
+
+    reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
+    restart_containers: option.RestartContainers = False
+    with_local_disks: option.WithLocalDisks = False
+    allow_downtime: option.AllowDowntime = False
+    parallel: option.Parallel = 2
+    migration_timeout: option.MigrationTimeout = "2h"
+    reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
+    max_wait: Annotated[str, typer.Option(help="Time to wait for a gate.", rich_help_panel=PANEL)] = "15m"
+    until: Annotated[str, typer.Option(help="When it must be over (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
+
+
+def with_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options to a command, which gets them as ``**given``."""
+    hints, defaults = get_type_hints(Typed, include_extras=True), {item.name: item.default for item in fields(Typed)}
+    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
+    added = [
+        inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=defaults[name], annotation=hints[name])
+        for name in (*inspect.get_annotations(Typed), *PATCH_OPTIONS)
+    ]
+    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
+    command.__annotations__ |= {item.name: item.annotation for item in added}
+    return command
+
+
+@app.command("run")
+@with_options
+def run(
+    nodes: Nodes,
+    apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Do it, or only show the plan.")] = False,
+    watch: Watch = False,
+    **given: Any,
+) -> None:
+    """Show the plan, or with --apply carry it out."""
+    typed = Typed(apply=apply, **given)
+    request = _request(nodes, typed)
+    with connect() as client:
+        started = client.start_maintenance(request, key=str(uuid.uuid4()))
+        if watch or not apply:
+            view.follow(client, started.id, as_json=typed.as_json)
+        elif typed.as_json:
+            show_one(asdict(started), as_json=True)
+        else:
+            typer.echo(started.id)
+
+
+@app.command("plan")
+@with_options
+def plan(nodes: Nodes, **given: Any) -> None:
+    """Show updates, gates and where each guest would go."""
+    run(nodes, **given)
+
+
+@app.command("list")
+def list_maintenances(as_json: AsJson = False, limit: Limit = 50) -> None:
+    """List maintenances and plans, newest first."""
+    with connect() as client:
+        found = client.maintenances(limit)
+    show([asdict(item) if as_json else view.summary(item) for item in found], view.COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_maintenance(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+    """Show the steps, gates and guests of a maintenance."""
+    with connect() as client:
+        if watch:
+            view.follow(client, maintenance, as_json=as_json)
+        else:
+            view.show_maintenance(client.maintenance(maintenance), as_json=as_json)
+
+
+@app.command("pause")
+def pause(maintenance: Key, as_json: AsJson = False) -> None:
+    """Begin nothing more; what runs finishes."""
+    _act(maintenance, "pause", watch=False, as_json=as_json)
+
+
+@app.command("resume")
+def resume(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+    """Check the gates again and go on."""
+    _act(maintenance, "resume", watch=watch, as_json=as_json)
+
+
+@app.command("abort")
+def abort(
+    maintenance: Key,
+    force: Annotated[bool, typer.Option("--force", help="Undo nothing, for a node that does not come back.")] = False,
+    watch: Watch = False,
+    as_json: AsJson = False,
+) -> None:
+    """Bring every guest home and end."""
+    _act(maintenance, "abort", watch=watch, as_json=as_json, force=force)
+
+
+def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, force: bool = False) -> None:
+    with connect() as client:
+        found = client.act_on_maintenance(key, action, force=force)
+        if watch:
+            view.follow(client, key, as_json=as_json, wanted="aborted" if "abort" in found.state else "completed")
+        elif as_json:
+            show_one(asdict(found), as_json=True)
+        else:
+            show_one({"maintenance": found.id, "state": found.state, "reason": found.reason}, as_json=False)
+
+
+def _request(nodes: list[str], typed: Typed) -> dict[str, Any]:
+    as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "parallel", "until")
+    return {
+        "nodes": patch_choice.words(nodes),
+        "policy": patch_run.parse(typed)[0],
+        "migration_timeout_seconds": parse_duration(typed.migration_timeout),
+        "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
+        "wait_seconds": parse_duration(typed.max_wait),
+        **{name: getattr(typed, name) for name in as_typed},
+    }

@@ -1,0 +1,18 @@
+"""The options that say how nodes are drained, for ``node patch`` and schedules."""
+
+from typing import Annotated
+
+import typer
+
+PANEL = "Draining"
+Parallel = Annotated[int, typer.Option(min=1, max=16, help="Concurrent migrations.", rich_help_panel=PANEL)]
+RestartContainers = Annotated[
+    bool, typer.Option("--restart-containers", help="Move containers by a restart.", rich_help_panel=PANEL)
+]
+WithLocalDisks = Annotated[
+    bool, typer.Option("--with-local-disks", help="Copy disks on local storage.", rich_help_panel=PANEL)
+]
+AllowDowntime = Annotated[
+    bool, typer.Option("--allow-downtime", help="Let guests stay that cannot move.", rich_help_panel=PANEL)
+]
+MigrationTimeout = Annotated[str, typer.Option(help="Time to move the guests of a node.", rich_help_panel=PANEL)]

@@ -1,0 +1,21 @@
+"""Results of drain orders; users see these orders below ``/api/orders``."""
+
+from fastapi import APIRouter
+
+from nanny_ops.control.api.order import Route, add_routes
+
+router = APIRouter(prefix="/api/drains", tags=["maintenance"])
+
+add_routes(
+    router,
+    "drain",
+    result=Route(
+        "Take the result of a drain order, with the reading of a check. Idempotent; the first result stands.",
+        {
+            403: {"description": "The order belongs to another agent"},
+            404: {"description": "No such order"},
+            409: {"description": "Another holds the lease"},
+        },
+        {"guests have moved": {"value": {"outcome": "ok", "lease": 1}}},
+    ),
+)

@@ -1,0 +1,91 @@
+"""The order that carries out each step of a maintenance, and how long the steps are expected to take."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.services import estimate, order, upkeep
+from nanny_ops.control.services.maintenance_run import MaintenanceRun
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import maintenance as store
+from nanny_ops.control.store.agent import Agent
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.drain import DrainSpec, GuestMove
+from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
+from nanny_ops.protocol.operation import Kind
+from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.reboot import RebootRequest
+
+#: Without history a migration is expected to take these seconds, plus its bytes at the rate of a 1 Gbit/s link.
+MIGRATION_SECONDS, BYTES_PER_SECOND = 30, 100_000_000
+#: Seconds for all gates of a node.
+GATE_SECONDS = 60
+
+
+def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
+    """Return a node's agent. Raises NotFound."""
+    agent = agents.get(run.tx, node.agent_id, [run.operation.team_id])
+    if agent is None:
+        raise NotFound(f"The agent of {node.name} is no longer in this team.")
+    return agent
+
+
+def draft(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> Operation:
+    """Return the order of a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
+    parent = run.operation
+    owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
+    kind, request = _request(run, node, step)
+    child = order.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
+    guard = {"keep_quorum": True} if step == "reboot" else {}  # the node counts the votes once more
+    return replace(child, batch_id=parent.id, request={**child.request, **guard})
+
+
+def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    """Return whether a reboot is still to come; where the script cannot tell, a drained node gets one."""
+    rule = run.request.reboot
+    return not node.rebooted and (rule == "always" or (rule == "if-required" and node.reboot_required is not False))
+
+
+def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
+    """Estimate the time from a node's current step until its guests are back. Raises NotFound."""
+    agent, team_id = agent_of(run, node), run.operation.team_id
+    place = agent.cluster_pk or agent.id, upkeep.host_key(agent.id)
+    estimates = estimate.load(run.tx, team_id, "apply", run.now)
+    one_way = store.migration_seconds(run.tx, team_id, agent.id)
+    if one_way is None:
+        moved = [guest for guest in node.guests if guest.target]
+        one_way = sum(MIGRATION_SECONDS + guest.transfer_bytes // BYTES_PER_SECOND for guest in moved)
+    seconds = one_way if node.step in ("patch", "reboot") else 2 * one_way + GATE_SECONDS
+    if not node.patched:
+        seconds += estimates.patch(place) + run.request.policy.bake_seconds
+    return seconds + (0 if run.request.reboot == "never" else estimates.reboot(place))
+
+
+def latest_start(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
+    """Return until when the current step may begin; None if at any time. Raises NotFound."""
+    if run.until is None or run.dry or node.step not in ("check", "evacuate", "patch", "reboot"):
+        return None if node.drained else run.until
+    return run.until - timedelta(seconds=remaining_seconds(run, node))
+
+
+def _request(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> tuple[Kind, object]:
+    request = run.request
+    patch = PatchRequest(**vars(request.policy), agent_id=node.agent_id)
+    check = DrainSpec(action="check", maintenance_id=run.operation.id, guests=[guest.vmid for guest in node.guests])
+    moving = replace(check, parallel=request.parallel, timeout_seconds=request.migration_timeout_seconds)
+    match step:
+        case "scan":
+            return "patch", replace(patch, mode="dry-run", hooks=[], probes=[], bake_seconds=0, repair=False)
+        case "patch":
+            return "patch", replace(patch, mode="apply")
+        case "reboot":
+            seconds = request.reboot_timeout_seconds
+            return "reboot", RebootRequest(agent_id=node.agent_id, reason="Node maintenance", timeout_seconds=seconds)
+        case "evacuate":
+            ours = [guest for guest in node.guests if guest.method in ("live", "restart")]
+            moves = [GuestMove(vmid=guest.vmid, target=guest.target) for guest in ours if guest.location == node.name]
+            return "drain", replace(moving, action="evacuate", moves=moves)
+        case "restore":
+            return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
+    return "drain", check

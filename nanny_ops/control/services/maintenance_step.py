@@ -1,0 +1,287 @@
+"""The state machine of a maintenance: take the result of one step and order the next, in one transaction.
+
+    plan (all nodes), then for each node:
+    scan, check, evacuate, confirm, patch, [confirm, reboot], settle, restore, verify
+
+The steps plan, check, confirm, settle and verify read the cluster and judge the gates.
+"""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from nanny_ops.control.services import maintenance_order as orders
+from nanny_ops.control.services import maintenance_plan as plan
+from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services.maintenance_run import MaintenanceRun
+from nanny_ops.control.store import maintenance as store
+from nanny_ops.control.store import patch as patches
+from nanny_ops.control.store import rollout as rollouts
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.drain import ClusterReading, Gate, gate
+from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+
+#: Steps that may only begin within FRESH after their gates have passed, and the step that judges these gates.
+GUARDS: dict[NodeStep, NodeStep] = {"evacuate": "check", "patch": "confirm", "reboot": "confirm"}
+FRESH = timedelta(minutes=2)
+RETURNING = ("settle", "restore", "verify")
+#: Time between two readings of a closed gate, at least and at most.
+SHORTEST_RETRY, LONGEST_RETRY = timedelta(seconds=5), timedelta(minutes=1)
+#: A child's end wakes its parent, unless the child has moved to another team.
+FALLBACK = timedelta(minutes=10)
+NO_TIME = "It was not expected to end in time."
+ACTIVITY: dict[NodeStep, str] = {
+    "plan": "reading the cluster",
+    "scan": "looking for updates",
+    "check": "checking the gates",
+    "evacuate": "moving the guests away",
+    "confirm": "checking the drained node",
+    "patch": "installing updates",
+    "reboot": "rebooting",
+    "settle": "waiting for services, HA and Ceph",
+    "restore": "bringing the guests back",
+    "verify": "checking the gates again",
+}
+REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
+
+
+def advance(run: MaintenanceRun) -> datetime | None:
+    """Go on until something must be waited for; return when to be called again at the latest."""
+    _note_window_end(run)
+    again = None
+    while again is None and run.progress.state in ("running", "aborting"):
+        node = run.node
+        if node is None or (run.progress.aborted_by and not node.drained):
+            _end(run)
+            break
+        try:
+            again = _step(run, node)
+        except REFUSALS as error:
+            run.halt(node, error.message)
+    if run.operation.status in OPEN and run.until is not None and run.now < run.until:
+        return min(again or run.until, run.until)
+    return again
+
+
+def rewind(run: MaintenanceRun) -> None:
+    """Prepare a paused or halted maintenance to go on: no old reading counts, and a failed step is repeated."""
+    node, child = run.node, run.child()
+    if node is None or (child is not None and child.status in OPEN):
+        return
+    # A late result may have made it good; a failure during a pause has not been reported yet.
+    counts = child is not None and (child.outcome in GOOD or run.progress.state == "paused")
+    if counts and node.step in ("patch", "reboot"):
+        return
+    if node.step in RETURNING:
+        run.go(node, "settle")
+    else:
+        run.go(node, node.step if node.step in ("plan", "scan") else "check")
+
+
+def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
+    """Make one transition; return a time if there is nothing more to do now."""
+    if (child := run.child()) is not None:
+        if child.status in OPEN:
+            return run.now + FALLBACK
+        _take_result(run, node, child)
+        return None
+    if run.progress.aborted_by and node.step not in RETURNING:
+        run.go(node, "settle")
+    if run.progress.retry_at > micros(run.now):
+        return from_micros(run.progress.retry_at)
+    latest = orders.latest_start(run, node)
+    if latest is not None and latest <= run.now:
+        if node.drained:
+            run.go(node, "settle")
+        else:
+            run.finish_node(node, "skipped", NO_TIME)
+        return None
+    if node.step == "check" and not _hold_cluster(run, node):
+        run.reason = f"{node.name}: waiting for another maintenance or a rollout in its cluster."
+        return run.now + 3 * SHORTEST_RETRY
+    _place(run, node, latest)
+    return None
+
+
+def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    agent, parent = orders.agent_of(run, node), run.operation
+    scope = agent.cluster_pk or agent.id
+    if scope in store.busy_scopes(run.tx, parent.team_id, parent.id) or rollouts.is_busy(run.tx, scope):
+        return False
+    run.progress.scope = scope
+    return True
+
+
+def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) -> None:
+    wait = FRESH if node.step in GUARDS or run.dry else max(FRESH, timedelta(seconds=run.request.wait_seconds))
+    expires = min(run.now + wait, latest or run.now + wait)
+    child = operations.create(run.tx, replace(orders.draft(run, node, node.step), expires_at=micros(expires)))
+    run.progress.child_id = node.orders[node.step] = child.id
+    node.state, node.drained = "running", node.drained or node.step == "evacuate"
+    if not run.progress.retry_at:
+        run.reason = f"{node.name}: {ACTIVITY[node.step]}."
+        run.emit("step", node, operation_id=child.id)
+
+
+def _take_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    never_began = child.outcome == Outcome.EXPIRED and child.started_at is None
+    if run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
+        run.go(node, "settle")
+    elif never_began or child.outcome == Outcome.BLOCKED:
+        run.progress.waiting_since = run.progress.waiting_since or child.created_at
+        run.go(node, GUARDS.get(node.step, node.step))
+        _wait(run, node, child.reason)
+    elif child.request.get("action") == "check" and child.outcome in GOOD:
+        _take_reading(run, node, child)
+    elif child.outcome in GOOD:
+        run.progress.waiting_since = None
+        _take_success(run, node, child)
+    elif node.step == "scan" and child.outcome == Outcome.QUARANTINED and run.request.policy.repair and not run.dry:
+        run.go(node, "check")
+    else:
+        run.halt(node, f"{child.id} ended as {child.outcome}. {child.reason}".strip())
+
+
+def _take_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    if child.kind == "patch":
+        node.package_count = (child.result or {}).get("package_count")
+        node.reboot_required = (patches.report_of(run.tx, child.id) or {}).get("reboot_required")
+    match node.step:
+        case "scan" if run.dry:
+            closed = _describe(node.gates)
+            run.finish_node(node, "failed" if closed else "done", closed)
+        case "scan" if node.package_count == 0 and not orders.needs_reboot(run, node):
+            node.guests = []
+            run.finish_node(node, "done", "It is up to date.")
+        case "scan":
+            run.go(node, "check")
+        case "evacuate":
+            run.go(node, "confirm")
+        case "patch":
+            node.patched = True
+            run.go(node, "confirm" if orders.needs_reboot(run, node) else "settle")
+        case "reboot":
+            node.rebooted, node.reboot_required = True, False
+            run.go(node, "settle")
+        case _:
+            node.reason = child.reason
+            run.go(node, "verify")
+
+
+def _take_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    if not (body := (child.result or {}).get("reading")):
+        run.halt(node, "The agent has sent no reading of the cluster.")
+        return
+    if from_micros(child.started_at or child.updated_at) < run.now - FRESH:
+        run.progress.waiting_since = run.progress.waiting_since or micros(run.now)
+        _wait(run, node, "The reading of the cluster is too old.")
+        return
+    reading = msgspec.convert(body, ClusterReading)
+    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading)]
+    closed = [item for item in node.gates if _stops(run, node, item)]
+    if closed and node.step == "plan":  # it takes other options, so there is nothing to resume
+        run.finish_node(node, "failed", _describe(closed))
+        run.end(Outcome.BLOCKED, f"Nothing was changed. {node.name}: {node.reason}")
+    elif any(item.state == "failed" for item in closed):
+        run.halt(node, _describe(closed))
+    elif closed:
+        _wait(run, node, _describe(closed))
+    else:
+        _pass_gates(run, node, reading)
+
+
+def _guest_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
+    """Update the placements of a node from a reading, and return the gates about them."""
+    node.name, node.guests = reading.node, plan.locate(node.guests, reading)
+    if node.step == "confirm":
+        return [plan.empty_gate(node.guests, reading)]
+    if node.step in RETURNING:
+        return [plan.home_gate(node.guests, node.name)] if node.step == "verify" else []
+    placements, gates = plan.place(reading, run.request)
+    away = [guest for guest in node.guests if node.drained and guest.location != node.name]
+    node.guests = sorted([*away, *placements], key=lambda guest: guest.vmid)
+    node.estimate_seconds = orders.remaining_seconds(run, node)
+    try:
+        orders.draft(run, node, "evacuate")
+    except Conflict as forbidden:
+        gates[-1] = gate("guests", [forbidden.message], "failed")
+    return gates
+
+
+def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
+    """Return whether a gate keeps the current step from passing."""
+    if node.step == "plan":
+        return found.state == "failed" and not run.dry
+    # What has led to an abort must not keep the guests from coming home.
+    return found.state != "ok" and (not run.progress.aborted_by or found.name in ("services", "guests"))
+
+
+def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> None:
+    match node.step:
+        case "plan":
+            node.state, run.progress.waiting_since = "pending", None
+            run.go(node, "scan")
+        case "check":
+            run.go(node, "evacuate")
+        case "confirm" if not node.patched:
+            run.go(node, "patch")
+        case "confirm" if orders.needs_reboot(run, node):
+            running = {guest.vmid for guest in plan.running_here(reading)}
+            run.progress.interrupted = sorted(running.union(run.progress.interrupted))
+            run.go(node, "reboot")
+        case "confirm":
+            run.go(node, "settle")
+        case "settle":
+            run.go(node, "restore")
+        case _ if node.patched and not orders.needs_reboot(run, node):
+            run.finish_node(node, "done", node.reason)
+        case _:
+            left = "The reboot was left out." if node.patched else "The patch was not completed."
+            run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
+
+
+def _wait(run: MaintenanceRun, node: MaintenanceNode, why: str) -> None:
+    """Repeat the current step later, or halt if it has been waited for long enough."""
+    progress = run.progress
+    progress.waiting_since, progress.child_id = progress.waiting_since or micros(run.now), ""
+    waited = run.now - from_micros(progress.waiting_since)
+    left = timedelta(seconds=run.request.wait_seconds) - waited
+    if run.dry or left <= timedelta(0):
+        run.halt(node, why)
+        return
+    run.reason = f"{node.name}: waiting. {why}"
+    progress.retry_at = micros(run.now + min(max(SHORTEST_RETRY, waited / 2), LONGEST_RETRY, left))
+
+
+def _describe(gates: list[Gate]) -> str:
+    return " ".join(f"Gate {item.name} ({item.state}): {item.reason}" for item in gates if item.state != "ok")
+
+
+def _note_window_end(run: MaintenanceRun) -> None:
+    """Report an overrun once; end a maintenance that rests with nothing changed, so that the next window can run."""
+    node = run.node
+    if run.until is None or run.now < run.until or node is None:
+        return
+    if node.drained and not run.progress.overrun:
+        run.progress.overrun = True
+        run.emit("overrun", node, reason=f"The time is over, and {node.name} is still in maintenance.")
+    elif not node.drained and run.progress.state in ("paused", "halted"):
+        run.finish_node(node, "skipped", run.reason)
+        _end(run)
+
+
+def _end(run: MaintenanceRun) -> None:
+    nodes = run.progress.nodes
+    left = [node for node in nodes if node.state != "done"]
+    count = f"{len(nodes) - len(left)} of {len(nodes)} nodes are {'ready' if run.dry else 'done'}."
+    if run.progress.aborted_by:
+        run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are home. {count}")
+    elif left:
+        outcome = Outcome.PARTIAL if any(node.patched for node in nodes) else Outcome.BLOCKED
+        run.end(outcome, count if run.dry else f"{count} {left[0].name}: {left[0].reason or NO_TIME}")
+    else:
+        run.end(Outcome.OK if run.dry or any(node.patched for node in nodes) else Outcome.NOTHING_TO_DO, count)

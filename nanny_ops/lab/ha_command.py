@@ -1,0 +1,36 @@
+"""A stand-in for Proxmox VE's ``ha-manager``: its status and the maintenance mode. Neither was recorded.
+
+Started as ``python -m nanny_ops.lab.ha_command LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node.
+"""
+
+import sys
+from pathlib import Path
+
+from nanny_ops.lab.command_line import Refused
+from nanny_ops.lab.lab_client import LabClient
+
+
+def perform(client: LabClient, words: list[str]) -> None:
+    """Carry out one command. Raises Refused."""
+    match words:
+        case ["status"]:
+            for row in client.ask("GET", "/cluster/ha/status/current"):
+                print(row["type"], row["status"])
+        case ["crm-command", "node-maintenance", "enable" | "disable" as verb, node]:
+            client.set_ha_mode(verb, node)
+        case _:
+            raise Refused("this stand-in knows 'status' and 'crm-command node-maintenance enable|disable NODE'")
+
+
+def main(arguments: list[str]) -> int:
+    """Carry out one command and return the exit code."""
+    try:
+        perform(LabClient(Path(arguments[0]), arguments[1]), arguments[3:])
+    except Refused as refused:
+        print(refused.text, file=sys.stderr)
+        return refused.code
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,73 @@
+"""A cluster in memory that answers drain orders at once, for simulations on an injected clock."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from nanny_ops.protocol.drain import (
+    ClusterReading,
+    DrainGuest,
+    DrainPeer,
+    DrainResult,
+    DrainSpec,
+    Gate,
+    GateName,
+    Votes,
+)
+
+GIB = 1 << 30
+GATES: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
+
+
+@dataclass
+class SimulatedCluster:
+    """Nodes with one vote and 256 GiB each; ``guests`` has the node of each VM, which runs on shared storage."""
+
+    nodes: list[str]
+    guests: dict[int, str]
+    offline: set[str] = field(default_factory=set)
+    #: Gates that are not ok.
+    closed: list[Gate] = field(default_factory=list)
+    #: Guests whose migrations fail.
+    stuck: set[int] = field(default_factory=set)
+    #: The home of each guest that is away.
+    homes: dict[int, str] = field(default_factory=dict)
+
+    def answer(self, node: str, request: Mapping[str, Any]) -> DrainResult:
+        """Carry out the spec of a drain order on a node."""
+        spec = msgspec.convert(request, DrainSpec)
+        if spec.action == "check":
+            return DrainResult(outcome="ok", reading=self.read(node))
+        moves = {move.vmid: move.target for move in spec.moves}
+        if spec.action == "restore":
+            moves = {vmid: home for vmid, home in self.homes.items() if home == node}
+        failed = {vmid for vmid, target in moves.items() if vmid in self.stuck or target in self.offline}
+        for vmid in (moves.keys() & self.guests.keys()) - failed:
+            self.homes.setdefault(vmid, self.guests[vmid])
+            self.guests[vmid] = moves[vmid]
+            if self.homes[vmid] == moves[vmid]:
+                del self.homes[vmid]
+        reason = " ".join(f"Guest {vmid} did not move." for vmid in sorted(failed))
+        return DrainResult(outcome="partial" if failed else "ok", reason=reason)
+
+    def read(self, node: str) -> ClusterReading:
+        """Return the cluster as a node sees it."""
+        online, size = [name for name in self.nodes if name not in self.offline], len(self.nodes)
+        gates = {name: Gate(name=name) for name in GATES} | {gate.name: gate for gate in self.closed}
+        places = list(self.guests.values())
+        return ClusterReading(
+            node=node,
+            votes=Votes(expected=size, total=len(online), needed=size // 2 + 1, own=1) if size > 1 else None,
+            gates=list(gates.values()),
+            peers=[
+                DrainPeer(name=name, cpus=32, memory=256 * GIB, memory_used=places.count(name) * GIB)
+                for name in online
+                if name != node
+            ],
+            guests=[
+                DrainGuest(vmid=vmid, kind="qemu", node=place, running=True, memory=GIB)
+                for vmid, place in self.guests.items()
+            ],
+        )

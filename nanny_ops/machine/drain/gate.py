@@ -1,0 +1,115 @@
+"""The gates that a node judges itself; a gate that cannot be read is unknown."""
+
+import re
+from collections.abc import Callable, Iterator
+
+from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.machine.drain import ha_status
+from nanny_ops.machine.drain.cluster_access import ClusterAccess
+from nanny_ops.machine.proxmox.row import ODD, Row, not_understood
+from nanny_ops.protocol.drain import Gate, GateName, gate
+
+SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
+#: Tasks that a migration or reboot would disturb, or that change where guests run.
+_TASKS = re.compile(r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume|\w+all")
+_NO_CEPH = re.compile(r"binary not installed|not initialized")
+_CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
+
+
+def read_gates(cluster: ClusterAccess) -> list[Gate]:
+    """Judge HA, replication, Ceph, running tasks and this node's services."""
+    gates = []
+    for name, problems in _GATES.items():
+        try:
+            gates.append(gate(name, list(problems(cluster))))
+        except MachineError as error:
+            gates.append(gate(name, [error.message], "unknown"))
+        except ODD as error:
+            gates.append(gate(name, [not_understood(name, error)], "unknown"))
+    return gates
+
+
+def ceph_status(cluster: ClusterAccess) -> Row | None:
+    """Return Ceph's status, None where Ceph is not set up. Raises ProxmoxError."""
+    try:
+        return dict(cluster.api.get(f"nodes/{cluster.node}/ceph/status"))
+    except ProxmoxError as error:
+        if _NO_CEPH.search(str(error.details.get("reason", ""))):
+            return None
+        raise
+
+
+def _ha(cluster: ClusterAccess) -> Iterator[str]:
+    status = ha_status.read(cluster.api)
+    if status.resources and (status.disarmed or status.master != "active"):
+        yield f"The HA master is {'disarmed' if status.disarmed else status.master}."
+    for node in cluster.online:
+        mode = status.modes.get(node, "unknown")
+        if mode == ha_status.MAINTENANCE:
+            if node != cluster.node:
+                yield f"{node} is in HA maintenance mode."
+        elif status.resources and mode not in ("active", "idle"):
+            yield f"The HA manager of {node} reports '{mode}'."
+    for row in status.busy:
+        yield f"The HA resource {row['sid']} is in the state {row['state']}."
+
+
+def _replication(cluster: ClusterAccess) -> Iterator[str]:
+    """Yield running jobs; failed ones do not count, since every job towards a rebooting node fails."""
+    for node in cluster.online if cluster.api.get("cluster/replication") else ():
+        for job in cluster.api.get(f"nodes/{node}/replication"):
+            if job.get("pid") and cluster.node in (node, job["target"]):
+                yield f"The replication {job['id']} is running."
+
+
+def _ceph(cluster: ClusterAccess) -> Iterator[str]:
+    if (status := ceph_status(cluster)) is None:
+        return
+    health = status["health"]
+    if health["status"] != "HEALTH_OK" and not health["checks"]:
+        yield f"Ceph reports {health['status']}."
+    for name, check in health["checks"].items():
+        if (message := check["summary"]["message"]) != "noout flag(s) set" and not check.get("muted"):
+            yield f"Ceph reports {name}: {message}."
+    osds = status["osdmap"].get("osdmap", status["osdmap"])
+    if osds["num_up_osds"] < osds["num_in_osds"]:
+        yield f"Only {osds['num_up_osds']} of {osds['num_in_osds']} OSDs are up."
+    for group in status["pgmap"].get("pgs_by_state", []):
+        if not {"active", "clean"} <= set(group["state_name"].split("+")) <= _CLEAN:
+            yield f"{group['count']} placement groups are {group['state_name']}."
+    if not cluster.standalone:
+        yield from _ceph_redundancy(cluster, status)
+
+
+def _ceph_redundancy(cluster: ClusterAccess, status: Row) -> Iterator[str]:
+    monitors = status["monmap"].get("num_mons") or len(status["monmap"]["mons"])
+    if 2 * len(set(status["quorum_names"]) - {cluster.node}) <= monitors:
+        yield "Ceph's monitors have no majority without this node."
+    for pool in cluster.api.get(f"nodes/{cluster.node}/ceph/pool"):
+        if int(pool["size"]) <= int(pool["min_size"]):
+            yield f"The pool {pool['pool_name']} would fall below its min_size of {pool['min_size']}."
+
+
+def _tasks(cluster: ClusterAccess) -> Iterator[str]:
+    for node in cluster.online:
+        for task in cluster.api.get(f"nodes/{node}/tasks", source="active", limit=1000):
+            if not task.get("endtime") and _TASKS.fullmatch(task["type"]):
+                what = "A backup" if task["type"] == "vzdump" else f"The task {task['type']}"
+                yield f"{what} is running on {node}."
+
+
+def _services(cluster: ClusterAccess) -> Iterator[str]:
+    states = {row["name"]: row["state"] for row in cluster.api.get(f"nodes/{cluster.node}/services")}
+    managers = ("pve-ha-lrm", "pve-ha-crm") if ha_status.read(cluster.api).resources else ()
+    for name in (*SERVICES, *managers):
+        if states.get(name) != "running":
+            yield f"{name} is {states.get(name, 'missing')}."
+
+
+_GATES: dict[GateName, Callable[[ClusterAccess], Iterator[str]]] = {
+    "ha": _ha,
+    "replication": _replication,
+    "ceph": _ceph,
+    "tasks": _tasks,
+    "services": _services,
+}

@@ -1,0 +1,52 @@
+"""Carry out a drain order."""
+
+import shutil
+from collections.abc import Callable
+from contextlib import closing, nullcontext
+from pathlib import Path
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.drain import reading
+from nanny_ops.machine.drain.cluster_access import ClusterAccess
+from nanny_ops.machine.drain.evacuation import Evacuation
+from nanny_ops.machine.procedure import access
+from nanny_ops.machine.proxmox.pvesh import Pvesh
+from nanny_ops.machine.proxmox.row import ODD, not_understood
+from nanny_ops.machine.verbs import DrainJob, JobResult, ProxmoxAccess
+from nanny_ops.protocol.drain import DrainSpec, spec_problem
+from nanny_ops.protocol.operation import Outcome
+
+
+def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxAccess], access.ApiClient]) -> JobResult:
+    """Carry out the job of a directory; ``path`` is where the node's programs are."""
+    if problem := spec_problem(job.spec):
+        return _result(Outcome.REFUSED, problem)
+    if shutil.which("pvesh", path=path) is None:
+        return _result(Outcome.NO_PROXMOX, "This is no Proxmox VE node; patch it with 'nanny-ops patch run'.")
+    environ = {"PATH": path, "LC_ALL": "C", "HOME": "/root"}
+    try:
+        found = access.read(directory.parent)
+        with closing(connect(found.access)) if found else nullcontext(Pvesh(environ=environ)) as api:
+            return carry_out(directory, job.spec, ClusterAccess(api, environ))
+    except MachineError as error:
+        return _result(Outcome.NO_PROXMOX, error.message)
+
+
+def carry_out(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
+    """Do what a spec says. A check that fails is ``blocked``, since it has changed nothing and is tried again."""
+    failure = Outcome.BLOCKED if spec.action == "check" else Outcome.PARTIAL
+    try:
+        if spec.action == "check":
+            return JobResult(outcome=Outcome.OK.value, reason="", reading=reading.read(cluster, spec.guests))
+        work = Evacuation(directory, spec, cluster)
+        work.evacuate() if spec.action == "evacuate" else work.restore()
+    except (MachineError, OSError) as error:
+        return _result(failure, str(error))
+    except ODD as error:
+        return _result(failure, not_understood("the cluster", error))
+    failure = Outcome.CANCELLED if work.cancelled else Outcome.TIMED_OUT if work.timed_out else failure
+    return _result(failure if work.problems else Outcome.OK, " ".join([*work.problems, *sorted(work.notes)]))
+
+
+def _result(outcome: Outcome, reason: str) -> JobResult:
+    return JobResult(outcome=outcome.value, reason=reason)
