@@ -38,6 +38,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "signing-key": ("nanny_ops.cli.signing_key", "Keys that sign scripts."),
     },
     "Diagnose": {
+        "ask": ("nanny_ops.cli.chat:single", "Ask a question about the fleet."),
+        "chat": ("nanny_ops.cli.chat", "Talk to the assistant, and approve its plans."),
         "investigate": ("nanny_ops.cli.investigation:start", "Find the cause of a problem of a guest or host."),
         "investigation": ("nanny_ops.cli.investigation", "Read investigations, and approve their actions."),
     },

@@ -4,6 +4,7 @@ import io
 import json
 import re
 import sys
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -112,6 +113,11 @@ def read_host_keys(path: Path) -> list[str]:
 
 def next_line() -> str:
     """Return the next line of standard input without its end, such as a password. Raises SettingsError."""
+    return next(lines(), "")
+
+
+def lines() -> Iterator[str]:
+    """Yield the lines of standard input as they arrive, without their ends. Raises SettingsError."""
     stream = sys.stdin
     if isinstance(stream, io.TextIOWrapper) and isinstance(stream.buffer, io.BufferedReader):
         with suppress(io.UnsupportedOperation):  # something was read before
@@ -119,6 +125,7 @@ def next_line() -> str:
             if encoding := text_file.marked(stream.buffer.peek(4)):
                 stream.reconfigure(encoding=encoding)
     try:
-        return stream.readline().rstrip("\r\n").removeprefix("\ufeff")
+        while line := stream.readline():
+            yield line.rstrip("\r\n").removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         raise SettingsError("Standard input is not UTF-8.") from error

@@ -27,9 +27,11 @@ from nanny_ops.client.playbook import PlaybookCalls
 from nanny_ops.client.reboot import RebootCalls
 from nanny_ops.client.response import decode
 from nanny_ops.client.rollout import RolloutCalls
+from nanny_ops.client.run import RunCalls
 from nanny_ops.client.script import ScriptCalls
 from nanny_ops.client.snapshot import SnapshotCalls
 from nanny_ops.client.team import TeamCalls
+from nanny_ops.client.thread import ThreadCalls
 from nanny_ops.client.token import TokenCalls
 from nanny_ops.client.update import UpdateCalls
 from nanny_ops.client.user import UserCalls
@@ -62,9 +64,11 @@ class Client(
     PlaybookCalls,
     RebootCalls,
     RolloutCalls,
+    RunCalls,
     ScriptCalls,
     SnapshotCalls,
     TeamCalls,
+    ThreadCalls,
     TokenCalls,
     UpdateCalls,
     UserCalls,

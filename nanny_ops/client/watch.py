@@ -52,7 +52,10 @@ class WatchCalls:
         ``lost`` gets the reason for which a connection broke and the seconds until it is tried again. Raises NotFound,
         Forbidden, Unreachable, and Unauthorized where the token was revoked meanwhile.
         """
-        path, reader, failures = f"/api/{noun}/{segment(key)}/stream", Reader(), 0
+        yield from self._follow(f"/api/{noun}/{segment(key)}/stream", lost)
+
+    def _follow(self, path: str, lost: Callable[[str, float], None]) -> Iterator[Event]:
+        reader, failures = Reader(), 0
         why, last = ENDED, self._clock()
         while failures < STREAM_TRIES:
             polled_at = 0.0

@@ -1,4 +1,4 @@
-"""The kind ``run``: the assistant answers one question. Its team sees the order, and only its owner what it is about."""
+"""The kind ``run``: the assistant answers one question. Its team sees the order, and only its owner the content."""
 
 import re
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Threads: private to their owner, also from admins, and readable only with access to every team that they are about."""
+"""Threads: private to their owner, also from admins, and readable only with access to each team they are about."""
 
 import uuid
 from dataclasses import replace
