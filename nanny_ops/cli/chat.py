@@ -35,11 +35,11 @@ RunId = Annotated[str, typer.Argument(metavar="RUN", help="The run that has prop
 Steps = Annotated[list[str] | None, typer.Argument(metavar="[STEP]...", help="Only these steps of the plan.")]
 Reason = Annotated[str, typer.Option(help="For the audit log.")]
 COLUMNS: dict[str, Column] = {
-    "ID": lambda row: row["id"][:SHORT],
-    "TITLE": lambda row: row["title"],
-    "MESSAGES": lambda row: str(row["message_count"]),
-    "STATUS": lambda row: row["metadata"]["status"],
-    "UPDATED": lambda row: age(stamp_micros(row["updated_at"] * 1_000_000)),
+    "ID": ("id", lambda whole: whole[:SHORT]),
+    "TITLE": "title",
+    "MESSAGES": "message_count",
+    "STATUS": ("metadata", lambda metadata: metadata["status"]),
+    "UPDATED": ("updated_at", lambda seconds: age(stamp_micros(seconds * 1_000_000))),
 }
 
 

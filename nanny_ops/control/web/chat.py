@@ -30,8 +30,15 @@ EXAMPLES = (
     "Which guests have no backup?",
     "What happens if a node fails?",
 )
-#: The pages of what an approval creates, by the prefix of its id.
-PAGES = {"batch": "batches", "patch": "orders", "reboot": "orders", "rollout": "rollouts", "schedule": "schedules"}
+#: The section and the name of what an approval creates, by the prefix of its id.
+PAGES = {
+    "batch": ("batches", "batch"),
+    "inv": ("investigations", "investigation"),
+    "patch": ("orders", "patch"),
+    "reboot": ("orders", "reboot"),
+    "rollout": ("rollouts", "rollout"),
+    "schedule": ("schedules", "schedule"),
+}
 Id = Annotated[str, Form(max_length=64)]
 
 
