@@ -21,6 +21,7 @@ from nanny_ops.client.enrollment import EnrollmentCalls
 from nanny_ops.client.fleet import FleetCalls
 from nanny_ops.client.investigation import InvestigationCalls
 from nanny_ops.client.maintenance import MaintenanceCalls
+from nanny_ops.client.notification import NotificationCalls
 from nanny_ops.client.order import OrderCalls
 from nanny_ops.client.patch import PatchCalls
 from nanny_ops.client.playbook import PlaybookCalls
@@ -59,6 +60,7 @@ class Client(
     FleetCalls,
     InvestigationCalls,
     MaintenanceCalls,
+    NotificationCalls,
     OrderCalls,
     PatchCalls,
     PlaybookCalls,

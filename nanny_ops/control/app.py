@@ -22,6 +22,7 @@ from nanny_ops.control.bus import Bus
 from nanny_ops.control.driver import Driver
 from nanny_ops.control.executor import Executor
 from nanny_ops.control.llm.chain import ModelChain, make_provider
+from nanny_ops.control.notifier import Notifier
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folders
@@ -115,6 +116,7 @@ def create_app(settings: Settings) -> FastAPI:
     """Return the control plane as an ASGI app."""
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
+    notifier = Notifier(state.database, state.bus, lambda: state.clock())
     driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
     executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock(), state.models)
 
@@ -127,6 +129,7 @@ def create_app(settings: Settings) -> FastAPI:
         opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else ticker.start())
         opening.add_done_callback(lambda _task: executor.start() if state.phase == "ready" else None)
         opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else driver.start())
+        opening.add_done_callback(lambda _task: notifier.start() if state.phase == "ready" else None)
         try:
             yield
         finally:
@@ -136,6 +139,7 @@ def create_app(settings: Settings) -> FastAPI:
             opening.cancel()
             await asyncio.gather(opening, return_exceptions=True)
             await driver.stop()
+            await notifier.stop()
             await runner.stop()
             await executor.stop()
             await state.investigator.stop()

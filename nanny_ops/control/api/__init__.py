@@ -43,6 +43,7 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "alert": ("/api/alerts",),
     "corpus": ("/api/corpus",),
     "llm_cache": ("/api/llm-cache",),
+    "notification": ("/api/notifications",),
     "metrics": ("/api/agent",),
     "agent": ("/api/agent", "/api/agent-policy", "/api/agents"),
     "run": ("/api/agent",),

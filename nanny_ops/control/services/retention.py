@@ -15,6 +15,7 @@ from nanny_ops.control.store import (
     inventory,
     llm_cache,
     metrics,
+    notification,
     play_report,
     schedule_run,
     snapshot,
@@ -35,6 +36,8 @@ DEVICE_CODE_HOURS = 24
 AT_ONCE = 100
 #: Days that a storage is kept after its last report.
 STORAGE_DAYS = 2
+#: Days that sent and failed notifications are listed.
+NOTIFICATION_DAYS = 30
 #: Days that the runs of a schedule are kept.
 SCHEDULE_RUN_DAYS = 400
 #: Days that a cluster, or a node outside one, stays to which no trusted agent belongs any more.
@@ -84,6 +87,7 @@ def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         usage.forget_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
         schedule_run.forget(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
         llm_cache.forget(tx, micros(now)),
+        notification.forget(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
         task.forget(tx, micros(now - timedelta(days=TASK_DAYS))),
         metrics.forget(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
         event.forget(tx, micros(now - timedelta(hours=settings.event_retention_hours))),

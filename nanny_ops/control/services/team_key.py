@@ -5,15 +5,12 @@ they are first shown or used, and stored in the database, encrypted with a key t
 """
 
 import hashlib
-import hmac
-import os
 from base64 import b64decode, b64encode
 from datetime import datetime
 from pathlib import Path
 
-from cryptography.exceptions import InvalidTag, UnsupportedAlgorithm
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
@@ -23,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_ssh_private_key,
 )
 
-from nanny_ops.control.services import audit
+from nanny_ops.control.services import audit, secret_box
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import team as store
@@ -33,8 +30,7 @@ from nanny_ops.protocol import text_file
 from nanny_ops.protocol.team import TeamKey
 
 SETTING = "playbook_ssh_key_file"
-#: Bytes of a nonce (NIST SP 800-38D, 8.2).
-NONCE = 12
+PURPOSE = b"ssh keys of teams"
 
 
 def get_public_key(tx: Tx, person: Person, named: str, settings: Settings) -> TeamKey | None:
@@ -75,14 +71,13 @@ def private(tx: Tx, team_id: str, settings: Settings, now: datetime) -> str:
         if team_id == store.DEFAULT:
             return ""
         known = _make(tx, team_id, now)
-    try:
-        return _box(tx).decrypt(known.sealed[:NONCE], known.sealed[NONCE:], team_id.encode()).decode()
-    except InvalidTag:
+    if (content := secret_box.unseal(tx, PURPOSE, team_id, known.sealed)) is None:
         raise NotConfigured(
             "The SSH key of the team cannot be decrypted: secret_key was changed since. Restore the old secret_key, "
             "or make a new key with 'nanny-ops team key TEAM --renew'.",
             setting="secret_key",
-        ) from None
+        )
+    return content.decode()
 
 
 def _file(team_id: str, settings: Settings) -> Path | None:
@@ -93,16 +88,10 @@ def _make(tx: Tx, team_id: str, now: datetime) -> store.Key:
     fresh = Ed25519PrivateKey.generate()
     line = fresh.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
     text = fresh.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
-    nonce = os.urandom(NONCE)
-    made = store.Key(line, nonce + _box(tx).encrypt(nonce, text, team_id.encode()))
+    made = store.Key(line, secret_box.seal(tx, PURPOSE, team_id, text))
     store.change(tx, team_id, ssh_public_key=made.public, ssh_private_key=made.sealed)
     audit.note(tx, "team.key", team_id, now, team_id, fingerprint=_fingerprint(made.public))
     return made
-
-
-def _box(tx: Tx) -> AESGCM:
-    """Return the cipher for stored keys, derived from the secret outside the database."""
-    return AESGCM(hmac.new(tx.seal, b"ssh keys of teams", hashlib.sha256).digest())
 
 
 def _public_of(file: Path) -> str:

@@ -1,0 +1,1 @@
+"""Notifications: ``rule`` selects fleet events, ``message`` words them, ``outbox`` queues, ``sender`` delivers."""

@@ -1,0 +1,128 @@
+"""The process that checks or uses one Apprise URL: a JSON request on stdin, a JSON response on stdout.
+
+Apprise's plugins open their own connections and files. In a process of their own an audit hook can confine them, a
+deadline can end them, and their memory is returned afterwards.
+"""
+
+import io
+import json
+import logging
+import mimetypes
+import os
+import re
+import socket
+import sys
+import zoneinfo
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote_plus
+
+import apprise
+
+from nanny_ops.control.services.outbound import check_address
+from nanny_ops.errors import NannyError, ServiceFailed, ValidationFailed
+
+#: Plugins that act on this machine or cannot work without its files.
+LOCAL = frozenset({"blink1", "cups", "dbus", "glib", "gnome", "macosx", "syslog", "vapid", "windows"})
+LOCAL_SCHEMES = LOCAL | {"cupss", "file", "gio", "kde", "qt"}
+#: Plugins for which the parameter ``template`` is a file; for others it is an id at the service.
+FILE_TEMPLATES = frozenset({"discord", "guilded", "slack", "telegram", "workflows"})
+FILE_PARAMETER = re.compile(r"[?&;]\s*(keyfile|subfile|pgp\w*|wkd)\s*=", re.IGNORECASE)
+TEMPLATE_PARAMETER = re.compile(r"[?&;]\s*template\s*=", re.IGNORECASE)
+PROGRAMS = frozenset({"os.exec", "os.fork", "os.posix_spawn", "os.system", "subprocess.Popen"})
+#: The parts of Apprise's log that explain a failure; the rest may contain the URL's secrets.
+REASON = re.compile(
+    r"(?:error=|\()(?P<status>[45]\d\d)\b|\[Errno -?\d+\] (?P<text>[A-Za-z ]+)|timed out|certificate verify failed|"
+    r"wrong version number|(?:STARTTLS|AUTH) extension not supported"
+)
+
+
+@dataclass
+class Guard:
+    """An audit hook that allows no programs, no forbidden addresses, and only reading below ``readable``."""
+
+    readable: Sequence[Path]
+    refusal: str = ""
+
+    def __call__(self, event: str, arguments: tuple[Any, ...]) -> None:
+        """Raise PermissionError for a forbidden action."""
+        if event in PROGRAMS:
+            raise PermissionError("Notifications cannot start programs.")
+        if event == "open" and not isinstance(arguments[0], int):
+            path = Path(os.path.normpath(os.fsdecode(arguments[0])))
+            if arguments[2] & (os.O_WRONLY | os.O_RDWR) or not any(map(path.is_relative_to, self.readable)):
+                raise PermissionError("Notifications cannot use local files.")
+        if event in {"socket.connect", "socket.sendto", "socket.sendmsg"} and arguments[1] is not None:
+            self._check_peer(arguments[1])
+
+    def _check_peer(self, address: object) -> None:
+        if not isinstance(address, tuple):
+            raise PermissionError("Notifications cannot use local sockets.")
+        try:
+            for entry in socket.getaddrinfo(address[0], None):
+                check_address(str(entry[4][0]))
+        except ValidationFailed as error:
+            self.refusal = error.message
+            raise PermissionError(error.message) from None
+
+
+def load(url: str) -> Any:
+    """Return the plugin of a URL. Raises ValidationFailed, without repeating the URL."""
+    local = "url: this service acts on the control plane's own machine; choose one that is reached over the network."
+    if url.partition(":")[0].lower() in LOCAL_SCHEMES:
+        raise ValidationFailed(local)
+    if found := FILE_PARAMETER.search(unquote_plus(url)):
+        raise ValidationFailed(f"url: remove the parameter '{found[1]}'; local files and keys cannot be used.")
+    asset = apprise.AppriseAsset(app_id="nanny-ops", app_desc="nanny-ops", async_mode=False, pgp_autogen=False)
+    plugin = apprise.Apprise.instantiate(url, asset=asset)
+    if plugin is None:
+        raise ValidationFailed(
+            "url: Apprise does not know the scheme, or a part is missing. Examples: "
+            "mailtos://USER:PASSWORD@HOST?to=ADDRESS, ntfys://HOST/TOPIC, https://HOST/PATH for a webhook."
+        )
+    name = type(plugin).__module__.split(".")[2]
+    if name in LOCAL:
+        raise ValidationFailed(local)
+    if name in FILE_TEMPLATES and TEMPLATE_PARAMETER.search(unquote_plus(url)):
+        raise ValidationFailed("url: remove the parameter 'template'; local files cannot be used.")
+    host = getattr(plugin, "smtp_host", "") or plugin.host or ""
+    if "." in host or ":" in host:  # a bare number is an account for many services; the guard sees the real address
+        check_address(host)
+    return plugin
+
+
+def send(plugin: Any, message: Mapping[str, str]) -> None:
+    """Send a message. Raises ServiceFailed."""
+    log = io.StringIO()
+    logging.basicConfig(stream=log, level=logging.DEBUG, force=True)
+    plugin.overflow_mode = apprise.OverflowMode.SPLIT
+    client = apprise.Apprise(plugin, asset=plugin.asset)
+    if not client.notify(message["body"], f"[nanny-ops] {message['title']}", message["severity"], body_format="text"):
+        found = [
+            (match["status"] and f"status {match['status']}") or match["text"] or match[0]
+            for match in REASON.finditer(log.getvalue())
+        ]
+        reason = f" ({found[-1].strip()})" if found else ""
+        raise ServiceFailed(f"Sending by {plugin.service_name} failed{reason}; check the URL and the server.")
+
+
+def main() -> None:
+    """Check the request's ``url``, and send its ``message`` if it has one."""
+    request = json.load(sys.stdin)
+    mimetypes.init()
+    libraries = (Path(os.__file__).parent, Path(apprise.__file__).parents[1], *map(Path, zoneinfo.TZPATH))
+    guard = Guard(libraries)
+    sys.addaudithook(guard)
+    try:
+        plugin = load(request["url"])
+        if request["message"]:
+            send(plugin, request["message"])
+        json.dump({"service": str(plugin.service_name)}, sys.stdout)
+    except NannyError as error:
+        json.dump({"error": guard.refusal or error.message}, sys.stdout)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,114 @@
+"""The durable queue of each target: filled from the event log, and sent in order under a lease.
+
+A control plane that dies between sending and recording it causes a second delivery, with the same id.
+"""
+
+import random
+import secrets
+from collections.abc import Callable, Sequence
+from dataclasses import asdict
+from datetime import datetime, timedelta
+
+import structlog
+
+from nanny_ops.control.notifications import message, rule, sender
+from nanny_ops.control.notifications.target import endpoint_of
+from nanny_ops.control.services.change import subject
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import notification as store
+from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.store.notification import Delivery, Target
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.notification import Notification, NotificationDelivery
+
+log = structlog.get_logger()
+#: Events that one transaction reads, and messages that Apprise sends as one.
+READ_AT_ONCE, COMBINED = 200, 100
+#: Seconds of a lease, which covers waiting for a process, and between two messages through Apprise.
+LEASE, APART = 2 * sender.DEADLINE + 10, 10
+#: Seconds before the first retry, and between two at most.
+FIRST_RETRY, LONGEST_RETRY = 5, 900
+GIVE_UP = timedelta(hours=24)
+#: Statuses by which a receiver rejects this message; retrying would block those behind it.
+REJECTED = frozenset({400, 410, 413, 415, 422})
+
+
+def collect(tx: Tx, target_id: str, now: datetime) -> None:
+    """Queue messages for the next events that a target has not read."""
+    target = store.get(tx, target_id)
+    if target is None or not (found := events.after(tx, target.last_seq, READ_AT_ONCE, subject(target.team_id))):
+        return
+    messages = []
+    for event in found:
+        if rule.wants(tx, target, event.payload["record"]):
+            messages.append(message.of_event(event))
+        if rule.wants_digest(target, event.payload["record"]) and (digest := message.digest(tx, event)):
+            messages.append(digest)
+    store.enqueue(tx, target.id, [asdict(item) for item in messages], micros(now))
+    store.change(tx, target, last_seq=found[-1].seq)
+
+
+def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
+    """Take the lease of a target and return what to send; None if nothing is due."""
+    target = store.get(tx, target_id)
+    if target is None or not target.enabled or target.not_before > micros(now):
+        return None
+    if not (due := store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
+        return None
+    return store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
+
+
+def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyError | None, now: datetime) -> None:
+    """Store the outcome of an attempt and end the lease, unless another control plane has taken it."""
+    target = store.get(tx, claimed.id)
+    if target is None or target.claim != claimed.claim:
+        return
+    if error is None:
+        store.note_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
+        pause = APART if target.type == "apprise" else 0
+        store.change(tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error="")
+        return
+    rejected = error.details.get("status") in REJECTED
+    store.note_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
+    store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
+    backoff = FIRST_RETRY * 2 ** min(attempted[0].attempts, 10) * random.uniform(0.8, 1)  # noqa: S311  jitter
+    wait = 0 if rejected else min(LONGEST_RETRY, max(backoff, error.details.get("retry_after", 0)))
+    store.change(tx, target, claim="", not_before=_after(now, wait), last_error=error.message)
+
+
+async def deliver(database: Database, target_id: str, clock: Callable[[], datetime]) -> bool:
+    """Send the head of a target's queue; return whether anything was due."""
+    claimed = await database.write(lambda tx: claim(tx, target_id, clock()))
+    if claimed is None:
+        return False
+    target, due = claimed
+    error = await attempt(database, target, message.combine([Notification(**item.message) for item in due]), clock())
+    await database.write(lambda tx: record(tx, target, due, error, clock()))
+    return True
+
+
+async def attempt(database: Database, target: Target, notification: Notification, now: datetime) -> NannyError | None:
+    """Send a message once; return why that failed."""
+    try:
+        await sender.send(await database.read(lambda tx: endpoint_of(tx, target)), notification, now)
+    except NannyError as error:
+        log.warning("notification not delivered", target=target.name, reason=error.message)
+        return error
+    return None
+
+
+def to_response(delivery: Delivery) -> NotificationDelivery:
+    """Return a delivery as the API shows it."""
+    return NotificationDelivery(
+        status=delivery.status,
+        attempts=delivery.attempts,
+        error=delivery.error,
+        created_at=stamp(from_micros(delivery.created_at)),
+        sent_at=stamp_micros(delivery.sent_at),
+        message=Notification(**delivery.message),
+    )
+
+
+def _after(now: datetime, seconds: float) -> int:
+    return micros(now + timedelta(seconds=seconds))

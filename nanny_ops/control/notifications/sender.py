@@ -1,0 +1,100 @@
+"""Sends a message: as a webhook that is signed as Standard Webhooks specifies, or through Apprise."""
+
+import asyncio
+import base64
+import hmac
+import json
+import secrets
+import ssl
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+from functools import partial
+
+from nanny_ops.control.services import outbound
+from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
+from nanny_ops.machine.run import run
+from nanny_ops.protocol.notification import Notification
+
+SECRET_PREFIX = "whsec_"  # noqa: S105  not a secret itself
+#: Seconds for one message, and how many a control plane sends at once; Apprise takes about 60 MB for each.
+DEADLINE, PARALLEL = 25, 4
+_PROCESSES = ThreadPoolExecutor(PARALLEL, thread_name_prefix="apprise")
+#: Hosts whose webhooks take only their own format; Apprise recognizes their https URLs.
+CHAT_ORIGINS = frozenset({"https://hooks.slack.com", "https://discord.com", "https://chat.googleapis.com"})
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """A checked URL. ``type`` is webhook or apprise, and ``address`` what may be shown of it."""
+
+    type: str
+    address: str
+    url: str = field(repr=False)
+    secret: str = field(default="", repr=False)
+
+
+async def check(url: str) -> Endpoint:
+    """Check a URL without sending anything. Raises ValidationFailed, ServiceTimeout."""
+    url = url.strip()
+    if "://" not in url or not url.isprintable():
+        raise ValidationFailed("url: give one URL, such as https://HOST/PATH or ntfys://HOST/TOPIC.", field="url")
+    if url.lower().startswith(("http://", "https://")):
+        url = outbound.check_url(url)
+        if outbound.origin(url) not in CHAT_ORIGINS:
+            return Endpoint("webhook", outbound.origin(url), url)
+    try:
+        return Endpoint("apprise", await _apprise(url, None), url)
+    except ServiceFailed as error:
+        raise ValidationFailed(error.message, field="url") from None
+
+
+async def send(endpoint: Endpoint, message: Notification, now: datetime) -> None:
+    """Make one attempt. Raises ServiceFailed, ServiceTimeout, and ValidationFailed for a forbidden address."""
+    if endpoint.type == "apprise":
+        await _apprise(endpoint.url, message)
+        return
+    body, timestamp = json.dumps(asdict(message)).encode(), str(int(now.timestamp()))
+    signature = hmac.digest(signing_key(endpoint.secret), f"{message.id}.{timestamp}.".encode() + body, "sha256")
+    headers = {
+        "Content-Type": "application/json",
+        "Webhook-Id": message.id,
+        "Webhook-Timestamp": timestamp,
+        "Webhook-Signature": f"v1,{base64.b64encode(signature).decode()}",
+    }
+    await outbound.post(endpoint.url, body, headers)
+
+
+def new_secret() -> str:
+    """Return a random secret for a webhook."""
+    return SECRET_PREFIX + base64.b64encode(secrets.token_bytes(32)).decode()
+
+
+def signing_key(secret: str) -> bytes:
+    """Return the key of a secret: the Base64 after ``whsec_``, else its own bytes. Raises ValidationFailed."""
+    try:
+        if secret.startswith(SECRET_PREFIX):
+            return base64.b64decode(secret.removeprefix(SECRET_PREFIX), validate=True)
+        return secret.encode()
+    except ValueError:
+        raise ValidationFailed(f"secret: give plain text, or Base64 after '{SECRET_PREFIX}'.", field="secret") from None
+
+
+async def _apprise(url: str, message: Notification | None) -> str:
+    """Return the name of the service. The process gets the URL on stdin, and of the environment only the CAs."""
+    request = json.dumps({"url": url, "message": asdict(message) if message else None}).encode()
+    argv = [sys.executable, "-P", "-m", f"{__package__}.apprise_process"]
+    cas = ssl.get_default_verify_paths().cafile
+    environment = {"LANG": "C.UTF-8", **(dict.fromkeys(("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"), cas) if cas else {})}
+    start = partial(run, argv, timeout=DEADLINE, stdin=request, env=environment, cap=65_536)
+    done = await asyncio.get_running_loop().run_in_executor(_PROCESSES, start)
+    if done.timed_out:
+        raise ServiceTimeout(f"The service did not answer within {DEADLINE} seconds.")
+    response = {"error": f"Apprise cannot use this URL (exit code {done.exit_code}); check its form."}
+    with suppress(ValueError):
+        response = json.loads(done.stdout)
+    if "error" in response:
+        raise ServiceFailed(response["error"])
+    return response["service"]

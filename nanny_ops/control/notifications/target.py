@@ -1,0 +1,154 @@
+"""Notification targets: admins add and change them; their URLs and secrets are stored encrypted."""
+
+import difflib
+import json
+import re
+import uuid
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.notifications import rule, sender
+from nanny_ops.control.notifications.sender import Endpoint
+from nanny_ops.control.services import audit, secret_box
+from nanny_ops.control.services.change import KINDS
+from nanny_ops.control.services.event import ENDS
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import notification as store
+from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.notification import Target
+from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
+
+MAX_TARGETS = 50
+NAME = re.compile(r"\w[\w .@-]{0,63}")
+PURPOSE = b"notification targets"
+
+
+def create(
+    tx: Tx, person: Person, request: NotificationRequest, endpoint: Endpoint, now: datetime
+) -> NotificationTarget:
+    """Add a target for events from now on. Raises Forbidden, ValidationFailed, RecordExists, Conflict."""
+    team_id = person.team_for("admin", named=request.team_id)
+    if not NAME.fullmatch(request.name):
+        raise ValidationFailed("name: use up to 64 letters, digits, spaces and . @ - _, such as on-call.", field="name")
+    tx.lock(f"notification targets {team_id}")
+    names = [other.name for other in store.of_teams(tx, [team_id])]
+    if request.name in names:
+        raise RecordExists(f"A target named '{request.name}' exists; change it or choose another name.", field="name")
+    if len(names) >= MAX_TARGETS:
+        raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
+    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, created_at=micros(now))
+    store.add(tx, target)
+    audit.note(tx, "notification.create", target.id, now, team_id, name=target.name, address=endpoint.address)
+    return _apply(tx, target, request, endpoint)
+
+
+def change(
+    tx: Tx, person: Person, key: str, request: NotificationChange, endpoint: Endpoint | None, now: datetime
+) -> NotificationTarget:
+    """Change a target; ``endpoint`` is its new URL. Raises NotFound, Forbidden, ValidationFailed."""
+    target = writable(tx, person, key)
+    fields = ", ".join(name for name, value in vars(request).items() if value is not None)
+    audit.note(tx, "notification.change", target.id, now, target.team_id, fields=fields)
+    return _apply(tx, target, request, endpoint)
+
+
+def retry(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
+    """Queue the failed messages again, and end the pause after a failure. Raises NotFound, Forbidden."""
+    target = writable(tx, person, key)
+    store.requeue(tx, target.id, micros(now))
+    audit.note(tx, "notification.retry", target.id, now, target.team_id)
+    return _apply(tx, target, NotificationChange(), None)
+
+
+def remove(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
+    """Delete a target with its queue. Raises NotFound, Forbidden."""
+    removed = to_response(tx, writable(tx, person, key))
+    store.remove(tx, removed.id)
+    audit.note(tx, "notification.remove", removed.id, now, removed.team_id, name=removed.name)
+    return removed
+
+
+def visible(tx: Tx, person: Person, key: str) -> Target:
+    """Return a target by id or name. Raises NotFound, and ValidationFailed if several teams have the name."""
+    found = [target for target in store.of_teams(tx, person.teams) if key in {target.id, target.name}]
+    if len(found) > 1:
+        found = [target for target in found if target.team_id == person.team_for("viewer", "read")]
+    if not found or (target := store.get(tx, found[0].id)) is None:
+        raise NotFound(f"There is no notification target {key[:64]!r}.")
+    return target
+
+
+def writable(tx: Tx, person: Person, key: str) -> Target:
+    """Return a target that the person may change. Raises NotFound, Forbidden."""
+    target = visible(tx, person, key)
+    person.require(target.team_id, "admin")
+    return target
+
+
+def endpoint_of(tx: Tx, target: Target) -> Endpoint:
+    """Decrypt a target's URL and secret. Raises Conflict."""
+    content = secret_box.unseal(tx, PURPOSE, target.id, bytes.fromhex(target.sealed))
+    if content is None:
+        raise Conflict("The URL was encrypted with another secret_key; set the URL again.")
+    return Endpoint(target.type, target.address, *json.loads(content))
+
+
+def to_response(tx: Tx, target: Target) -> NotificationTarget:
+    """Return a target as the API shows it."""
+    return NotificationTarget(
+        id=target.id,
+        team_id=target.team_id,
+        name=target.name,
+        type=target.type,
+        address=target.address,
+        rules=target.rules,
+        events=target.events,
+        enabled=target.enabled,
+        created_at=stamp(from_micros(target.created_at)),
+        pending=store.page(tx, target.id, 1, 0, "pending")[1],
+        last_sent_at=stamp_micros(target.last_sent_at),
+        last_error=target.last_error,
+    )
+
+
+def _apply(
+    tx: Tx, target: Target, request: NotificationRequest | NotificationChange, endpoint: Endpoint | None
+) -> NotificationTarget:
+    for pattern in request.events or ():
+        _check_pattern(pattern)
+    given = {"rules": request.rules, "events": request.events, "enabled": request.enabled}
+    values: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
+    if request.enabled and not target.enabled:
+        values["last_seq"] = events.last_seq(tx)
+    target = store.change(tx, target, not_before=target.not_before if target.claim else 0, **values)
+    generated = None
+    if endpoint or request.secret:
+        target, generated = _set_endpoint(tx, target, endpoint or endpoint_of(tx, target), request.secret or "")
+    return replace(to_response(tx, target), secret=generated)
+
+
+def _set_endpoint(tx: Tx, target: Target, endpoint: Endpoint, secret: str) -> tuple[Target, str | None]:
+    """Store a URL; return the target, and the secret if one had to be generated."""
+    generated = None
+    if secret and endpoint.type != "webhook":
+        raise ValidationFailed("secret: only webhooks are signed; leave it out.", field="secret")
+    if not secret and endpoint.type == target.type == "webhook":
+        with suppress(Conflict):
+            secret = endpoint_of(tx, target).secret
+    if not secret and endpoint.type == "webhook":
+        secret = generated = sender.new_secret()
+    sender.signing_key(secret)
+    sealed = secret_box.seal(tx, PURPOSE, target.id, json.dumps([endpoint.url, secret]).encode()).hex()
+    return store.change(tx, target, type=endpoint.type, address=endpoint.address, sealed=sealed), generated
+
+
+def _check_pattern(pattern: str) -> None:
+    kinds = sorted({*KINDS, *ENDS})
+    if not any(rule.matches(kind, pattern) for kind in kinds):
+        closest = ", ".join(difflib.get_close_matches(pattern, kinds) or ["patch.ended", "rollout.*"])
+        raise ValidationFailed(f"events: no kind of event fits {pattern!r}; try {closest}.", field="events")

@@ -1,0 +1,90 @@
+"""Notifications: their targets, rules, messages and deliveries."""
+
+from dataclasses import dataclass, field
+from typing import Annotated, Any, ClassVar, Literal
+
+from annotated_types import MaxLen, MinLen
+
+NotificationRule = Literal["failures", "changes", "digest", "all"]
+Severity = Literal["info", "success", "warning", "failure"]
+DeliveryStatus = Literal["pending", "sent", "failed"]
+Url = Annotated[str, MinLen(1), MaxLen(2000)]
+Secret = Annotated[str, MinLen(16), MaxLen(256)]
+Rules = Annotated[list[NotificationRule], MinLen(1), MaxLen(8)]
+Patterns = Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(50)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class NotificationRequest:
+    """A target to add. An http or https ``url`` is a webhook that ``secret`` signs; any other is an Apprise URL."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+    name: str
+    url: Url = field(repr=False)
+    #: Generated if omitted.
+    secret: Secret | None = field(default=None, repr=False)
+    rules: Rules = field(default_factory=lambda: ["failures"])
+    #: Kinds of events or patterns such as ``rollout.*``; empty for all.
+    events: Patterns = field(default_factory=list)
+    enabled: bool = True
+    team_id: Annotated[str, MaxLen(64)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NotificationChange:
+    """New fields of a target; omitted ones stay."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+    url: Url | None = field(default=None, repr=False)
+    secret: Secret | None = field(default=None, repr=False)
+    rules: Rules | None = None
+    events: Patterns | None = None
+    enabled: bool | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class NotificationTarget:
+    """A target. ``address`` is a webhook's origin or the name of a service; the URL is never shown."""
+
+    id: str
+    team_id: str
+    name: str
+    #: ``webhook`` or ``apprise``.
+    type: str
+    address: str
+    rules: list[NotificationRule]
+    events: list[str]
+    enabled: bool
+    created_at: str
+    pending: int
+    last_sent_at: str | None
+    last_error: str
+    #: Only in the response to the request that generated it.
+    secret: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Notification:
+    """A message and a webhook's body. ``type`` is the kind of the event in ``data``, or ``digest`` or ``test``."""
+
+    id: str
+    type: str
+    timestamp: str
+    severity: Severity
+    title: str
+    body: str
+    data: dict[str, Any] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class NotificationDelivery:
+    """What became of a message."""
+
+    status: DeliveryStatus
+    attempts: int
+    error: str
+    created_at: str
+    sent_at: str | None
+    message: Notification

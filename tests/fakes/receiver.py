@@ -1,0 +1,90 @@
+"""Receivers of notifications on loopback: an HTTP server and an SMTP server."""
+
+import base64
+import email.policy
+import hmac
+import json
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from email.message import EmailMessage
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import Envelope
+
+
+@dataclass(frozen=True)
+class Post:
+    headers: dict[str, str]
+    body: bytes
+    status: int
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+    def is_signed_with(self, key: bytes) -> bool:
+        signed = f"{self.headers['webhook-id']}.{self.headers['webhook-timestamp']}.".encode() + self.body
+        return (
+            self.headers["webhook-signature"] == "v1," + base64.b64encode(hmac.digest(key, signed, "sha256")).decode()
+        )
+
+
+@dataclass
+class Hook:
+    url: str = ""
+    status: int = 200
+    posts: list[Post] = field(default_factory=list)
+
+    @property
+    def accepted(self) -> list[Any]:
+        return [post.json() for post in self.posts if post.status == 200]
+
+
+@contextmanager
+def serve_hook() -> Iterator[Hook]:
+    hook = Hook()
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            headers = {name.lower(): value for name, value in self.headers.items()}
+            post = Post(headers, self.rfile.read(int(headers["content-length"])), hook.status)
+            hook.posts.append(post)
+            self.send_response_only(post.status)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        hook.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield hook
+        finally:
+            server.shutdown()
+
+
+@dataclass
+class Mailbox:
+    url: str
+    mails: list[EmailMessage] = field(default_factory=list)
+
+    async def handle_DATA(self, _server: object, _session: object, envelope: Envelope) -> str:  # noqa: N802
+        self.mails.append(email.message_from_bytes(envelope.original_content, policy=email.policy.default))
+        return "250 OK"
+
+
+@contextmanager
+def serve_mail() -> Iterator[Mailbox]:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        port = probe.getsockname()[1]
+    mailbox = Mailbox(f"mailto://127.0.0.1:{port}?from=nanny@example.com&to=ops@example.com")
+    controller = Controller(mailbox, hostname="127.0.0.1", port=port, server_hostname="localhost", ready_timeout=60)
+    controller.start()
+    try:
+        yield mailbox
+    finally:
+        controller.stop()

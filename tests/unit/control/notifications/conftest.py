@@ -1,0 +1,49 @@
+"""A store with a webhook on loopback."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.notifications import outbox, target
+from nanny_ops.control.notifications.sender import Endpoint
+from nanny_ops.control.services import change
+from nanny_ops.control.store import notification as store
+from nanny_ops.control.store.database import Database
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.notification import NotificationRequest
+from tests.fakes.receiver import Hook, serve_hook
+from tests.unit.control.services.test_corpus import ADMIN, TEAM
+
+
+@dataclass
+class Site:
+    database: Database
+    now: datetime
+    hook: Hook
+    target_id: str = ""
+
+    def add(self, **fields: Any) -> None:
+        request = NotificationRequest(name="hook", url=f"{self.hook.url}/private", **fields)
+        endpoint = Endpoint("webhook", self.hook.url, request.url)
+        self.target_id = self.database.write_now(lambda tx: target.create(tx, ADMIN, request, endpoint, self.now)).id
+
+    def emit(self, kind: str, about: str = "lxc/101", team_id: str = TEAM, **detail: Any) -> None:
+        place, event = change.Place(team_id, "", None, ""), change.Change(kind, about, detail=detail)
+        self.database.write_now(lambda tx: change.emit(tx, place, [event], micros(self.now)))
+
+    def queued(self) -> list[dict[str, Any]]:
+        self.database.write_now(lambda tx: outbox.collect(tx, self.target_id, self.now))
+        return [item.message for item in self.database.read_now(lambda tx: store.pending(tx, self.target_id, 100))]
+
+    async def deliver(self) -> bool:
+        self.queued()
+        return await outbox.deliver(self.database, self.target_id, lambda: self.now)
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Iterator[Site]:
+    with serve_hook() as hook:
+        yield Site(database, now, hook)

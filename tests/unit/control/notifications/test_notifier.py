@@ -1,0 +1,25 @@
+"""The loops of several control planes on one database."""
+
+import asyncio
+
+from nanny_ops.control.bus import Bus
+from nanny_ops.control.notifier import Notifier
+from nanny_ops.control.store.database import Database
+from tests.unit.control.notifications.conftest import Site
+
+
+async def test_two_control_planes_send_each_event_once_and_in_order(site: Site) -> None:
+    site.add()
+    nodes = [f"node/{number}" for number in range(20)]
+    for node in nodes:
+        site.emit("node.offline", node)
+    second = Database(site.database.url)
+    second.start()
+    notifiers = [Notifier(database, Bus(), lambda: site.now) for database in (site.database, second)]
+    for notifier in notifiers:
+        notifier.start()
+    while len(site.hook.posts) < len(nodes):
+        await asyncio.sleep(0.05)
+    await asyncio.gather(*(notifier.stop() for notifier in notifiers))
+    second.close()
+    assert [message["data"]["object"] for message in site.hook.accepted] == nodes
