@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import nanny_ops
-from nanny_ops.agent import lock, spool
+from nanny_ops.agent import lock, offline_schedule, spool
 from nanny_ops.agent import static_token as static_tokens
 from nanny_ops.agent.backoff import STREAM_CAP, STREAM_FIRST, delay
 from nanny_ops.agent.client import Answer, ApiClient
@@ -44,7 +44,6 @@ from nanny_ops.machine.proxmox.pmxcfs import CA, is_here
 from nanny_ops.machine.trusted_keys import read_local
 from nanny_ops.machine.verbs import DescribeHost, HostFacts, LearnKeys, ProxmoxAccess
 from nanny_ops.protocol.clock import now as utc_now
-from nanny_ops.protocol.signature import SigningKey
 
 log = logging.getLogger(__name__)
 #: Seconds between two looks at the token file while a person is waited for.
@@ -112,6 +111,7 @@ def anonymous(client: ApiClient) -> Callable[[object], Awaitable[Answer]]:
 
 def make_trust(settings: Settings, dependencies: Dependencies, client: ApiClient, rules: policy.Policy) -> Trust:
     """Return what judges scripts: by the owner's file of keys, or by the pinned ones. Raises SettingsError."""
+    helper = HelperSocket(Path(settings.helper_socket)) if settings.helper_socket else None
     return Trust(
         client=client,
         machine=dependencies.machine,
@@ -119,15 +119,8 @@ def make_trust(settings: Settings, dependencies: Dependencies, client: ApiClient
         pinned=PinnedKeys(settings.state_dir / pinned_keys.NAME),
         local=read_local(settings.trusted_keys_file),
         now=dependencies.now,
-        teach=_teacher(settings.helper_socket),
+        teach=(lambda keys: helper.do(LearnKeys(keys=keys))) if helper else None,
     )
-
-
-def _teacher(helper_socket: str) -> Callable[[list[SigningKey]], Awaitable[object]] | None:
-    if not helper_socket:
-        return None
-    helper = HelperSocket(Path(helper_socket))
-    return lambda keys: helper.do(LearnKeys(keys=keys))
 
 
 def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None:
@@ -301,7 +294,8 @@ class _Session:
         self._worker = Worker(context, kept)
         self._sender = ReportSender(self._client, kept, now=dependencies.now)
         collectors = [collector(context) for collector in COLLECTORS]
-        self._policy = PolicyWatch(context, settings.policy_file, [self._worker, *collectors])
+        self._keeper = offline_schedule.ScheduleKeeper(context, kept, self._worker, settings)
+        self._policy = PolicyWatch(context, settings.policy_file, [self._worker, self._keeper, *collectors])
         self._link = Link(
             self._client,
             self._policy.ahead_of(self._worker.submit),
@@ -327,6 +321,7 @@ class _Session:
             Tick(name="drain", seconds=PACE, run=self._drain, at_once=False),
             Tick(name="pull", seconds=settings.pull_interval, run=self._link.pull, at_once=False),
             Tick(name="resume", seconds=settings.pull_interval, run=self._resume, at_once=False),
+            Tick(name="schedule", seconds=min(offline_schedule.EVERY, settings.pull_interval), run=self._keeper.tick),
             Tick(name="prune", seconds=DAY, run=self._prune),
         ]
 

@@ -10,6 +10,7 @@ from nanny_ops.agent.trial import ProcessInfo
 from nanny_ops.agent.trust import Trust
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.verbs import ProxmoxAccess
+from nanny_ops.protocol.offline_schedule import OfflineScript
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,3 +31,5 @@ class Context:
     #: Called after each reading of Proxmox VE with what could not be read and why; empty where all was read.
     proxmox_read: Callable[..., object] = lambda _reason, **_partial: None
     process: ProcessInfo = field(default_factory=ProcessInfo)
+    #: The scripts of the signed schedule by ID.
+    offline_scripts: dict[str, OfflineScript] = field(default_factory=dict)

@@ -15,6 +15,8 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.prune import Removal
 
 T = TypeVar("T")
+#: The field that the agent adds to the record of an order that it starts from its signed schedule.
+OFFLINE_SINCE = "offline_since"
 
 
 class State(StrEnum):

@@ -10,10 +10,11 @@ from typing import Literal
 from urllib.parse import quote
 
 from nanny_ops.agent.context import Context
-from nanny_ops.agent.order import Deferred, Order, Refused, State, Withdrawn
+from nanny_ops.agent.order import OFFLINE_SINCE, Deferred, Order, Refused, State, Withdrawn
 from nanny_ops.agent.spool import Spool
 from nanny_ops.errors import NannyError, Rejected, SpoolError, Unreachable, ValidationFailed
 from nanny_ops.protocol.clock import parse_stamp
+from nanny_ops.protocol.offline_schedule import PATH, OfflineStart
 from nanny_ops.protocol.operation import Ack, AckAnswer, Outcome, Renew, Status
 
 log = logging.getLogger(__name__)
@@ -53,20 +54,26 @@ class OrderSession:
         self._remark = ""
         #: Seconds that the lease lasts; 0 until the control plane has said so.
         self._seconds = 0
+        #: An order of the signed schedule begins without asking.
+        self._offline = OFFLINE_SINCE in order.record and context.policy.offline_windows
 
     async def acknowledge(self) -> None:
         """Report that the order is stored. Raises Withdrawn, Refused."""
         self._check()
-        await self._ask("delivered")
+        if not self._offline:
+            await self._ask("delivered")
         self._spool.move(self.order.id, State.ACKED)
 
     async def begin(self) -> None:
         """Ask to begin, as often as it takes until a lease is here that lasts. Raises Withdrawn, Deferred, Refused."""
-        if not self.order.claim:  # with a claim an earlier request may have been granted, so it is repeated
+        if self._offline or not self.order.claim:  # with a claim an earlier request may have been granted
             self._check()
+        if not self.order.claim:
             self.adopt(self._make_claim())
         if self.order.state is not State.STARTED:
             self._spool.move(self.order.id, State.BEGINNING)
+        if self._offline:
+            return
         for _ in range(_TRIES):
             sent_at = self._now()
             answer = await self._ask("running")
@@ -83,6 +90,19 @@ class OrderSession:
         """Write the claim down. Raises SpoolError."""
         self._spool.claim(self.order.id, claim)
         self.order = replace(self.order, claim=claim, lease=0)
+
+    async def report_offline_start(self) -> None:
+        """Make an order of the signed schedule known, so that its result is taken. Raises Unreachable, Rejected."""
+        if OFFLINE_SINCE not in self.order.record:
+            return
+        if not self.order.claim:  # it was refused before it began
+            self.adopt(self._make_claim())
+        path, body = self._offline_start()
+        await self._client.request("POST", path, body=body)
+
+    def _offline_start(self) -> tuple[str, OfflineStart]:
+        start = OfflineStart(claim=self.order.claim, started_at=self.order.record[OFFLINE_SINCE])
+        return f"{PATH}/{quote(self.order.id, safe='')}/start", start
 
     def started(self) -> None:
         """Store that the job was begun; a spool that cannot be written is only logged."""
@@ -124,11 +144,13 @@ class OrderSession:
     async def _report(self) -> AckAnswer | None:
         """Report once that the order is worked on; None when the control plane cannot be reached."""
         order = self.order
-        request: tuple[str, object] = "/renew", Renew(lease=order.lease, remark=self._remark)
-        if not order.lease:  # the answer was lost, or the control plane gives none
-            request = "/ack", Ack(state="running", claim=order.claim)
+        request: tuple[str, object] = f"{self._path}/renew", Renew(lease=order.lease, remark=self._remark)
+        if not order.lease and OFFLINE_SINCE in order.record:
+            request = self._offline_start()
+        elif not order.lease:  # the answer was lost, or the control plane gives none
+            request = f"{self._path}/ack", Ack(state="running", claim=order.claim)
         try:
-            path, body = self._path + request[0], request[1]
+            path, body = request
             answer = (await self._client.request("POST", path, body=body, tries=1)).read(AckAnswer)
             self._keep(answer)
         except NannyError as error:

@@ -2,7 +2,8 @@
 
 import hashlib
 import hmac
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from urllib.parse import quote
 
 from nanny_ops.agent.client import ApiClient
@@ -11,6 +12,7 @@ from nanny_ops.agent.trust import Trust
 from nanny_ops.errors import ForeignHost, Rejected, TooLarge
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.verbs import KeySignature
+from nanny_ops.protocol.offline_schedule import OfflineScript
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import ScriptDigest
 
@@ -31,14 +33,18 @@ class Scripts:
     client: ApiClient
     trust: Trust
     policy: Policy
+    #: Scripts that need not be fetched; they are judged like the others.
+    kept: Mapping[str, OfflineScript] = field(default_factory=dict)
 
     async def fetch(self, script_id: str, script_url: str, *, mode: str, target: str) -> Script:
         """Return a script that may run on a target. Raises Refused with the outcome's word, Unreachable."""
-        content = await self._fetch(script_id, script_url)
+        kept = self.kept.get(script_id)
+        content = kept.content if kept else await self._fetch(script_id, script_url)
         sha256 = hashlib.sha256(content).hexdigest()
         if forbidden := self.policy.refuses(mode=mode, target=target, sha256=sha256):
             raise Refused(Outcome.REFUSED, forbidden)
-        return Script(content=content, sha256=sha256, signatures=await self.trust.check(script_id, sha256))
+        signatures = await self.trust.check(script_id, sha256, known=kept.signatures if kept else None)
+        return Script(content=content, sha256=sha256, signatures=signatures)
 
     async def _fetch(self, script_id: str, script_url: str) -> bytes:
         try:

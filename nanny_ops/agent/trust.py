@@ -71,10 +71,17 @@ class Trust:
     #: Refreshes the tokens, and with them the keys; asked once where none was ever pinned and scripts are signed.
     refresh: Callable[[], Awaitable[object]] | None = None
 
-    async def check(self, script_id: str, sha256: str, resource: "SignedKind | None" = None) -> list[KeySignature]:
+    async def check(
+        self,
+        script_id: str,
+        sha256: str,
+        resource: "SignedKind | None" = None,
+        known: list[ScriptSignature] | None = None,
+    ) -> list[KeySignature]:
         """Return the signatures for which the script may run; none where scripts need not be signed.
 
-        ``thing`` is what else is signed, and always must be. Raises Refused with the outcome's word, Unreachable.
+        ``resource`` is what else is signed, and always must be. ``known`` signatures are used without asking for them.
+        Raises Refused with the outcome's word, Unreachable.
         """
         keys, what = self._keys(), resource or SCRIPT
         if keys is None:
@@ -87,7 +94,13 @@ class Trust:
             whose = "offline keys" if self.policy.signatures == OFFLINE else "trusted keys"
             sentence = f"A {what.noun} must be signed by {self.policy.threshold} {whose} here, and this machine knows"
             raise Refused(Outcome.SIGNATURE_MISSING, f"{sentence} {len(trusted)}. The {what.noun} was not {what.done}.")
-        return await self._count(what, script_id, sha256, trusted, await self._signatures(what, script_id))
+        offered = await self._signatures(what, script_id) if known is None else known
+        return await self._count(what, script_id, sha256, trusted, offered)
+
+    async def is_signed(self, message: bytes, key_id: str, signature: str) -> bool:
+        """Return whether a trusted key has signed a message, also the control plane's. Raises Refused, MachineError."""
+        key = usable(self._keys() or [], Policy()).get(key_id)
+        return key is not None and await self._verify(key, message, signature)
 
     async def learn(self, answer: TokenAnswer | AgentIdentity) -> None:
         """Take from a refresh what may be taken: retired keys go, new ones need the word of trusted ones."""

@@ -170,7 +170,7 @@ class Worker:
                 await self._pause(order_id, later.seconds)
                 continue
             if finding is not None:
-                await self._deliver(session.order, operation, finding)
+                await self._deliver(session, operation, finding)
             return
 
     async def _pause(self, order_id: str, seconds: float) -> None:
@@ -219,9 +219,11 @@ class Worker:
             if not turn.cancel() and not turn.cancelled():
                 lock.release()
 
-    async def _deliver(self, order: Order, operation: Operation, finding: Finding) -> None:
+    async def _deliver(self, session: OrderSession, operation: Operation, finding: Finding) -> None:
+        order = session.order
         try:
-            await operation.deliver(order, finding)
+            await session.report_offline_start()
+            await operation.deliver(session.order, finding)
         except Rejected as error:
             if error.details.get("status") == 401:
                 raise

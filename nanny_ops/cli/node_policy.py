@@ -139,6 +139,8 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     rows.append(("times", "always" if policy.times is None else str(policy.times)))
     if policy.times is not None:
         rows.append(("dry runs", "always" if policy.dry_runs_anytime else "at these times"))
+    if policy.offline_windows:
+        rows.append(("offline windows", "allowed"))
     word = "allowed" if found["changes_allowed_now"] else "not allowed"
     rows.append(("changes now", f"{word}, until {found['until']}" if found["until"] else word))
     return "\n".join(f"{left:<22}{right}" for left, right in rows)

@@ -30,6 +30,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Patching": {
         "pending": ("nanny_ops.cli.upkeep", "Pending updates and restarts."),
         "patch": ("nanny_ops.cli.patch", "Patch hosts and guests."),
+        "window": ("nanny_ops.cli.window", "Times in which the fleet may be patched."),
+        "schedule": ("nanny_ops.cli.schedule", "Patch in each occurrence of a window."),
         "rollout": ("nanny_ops.cli.rollout", "Patch many targets ring by ring."),
         "order": ("nanny_ops.cli.order", "Orders of every kind: patches, reboots and others."),
         "hold": ("nanny_ops.cli.exception", "Hold packages back."),

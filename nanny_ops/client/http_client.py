@@ -29,6 +29,7 @@ from nanny_ops.client.reboot import RebootCalls
 from nanny_ops.client.response import decode
 from nanny_ops.client.rollout import RolloutCalls
 from nanny_ops.client.run import RunCalls
+from nanny_ops.client.schedule import ScheduleCalls
 from nanny_ops.client.script import ScriptCalls
 from nanny_ops.client.snapshot import SnapshotCalls
 from nanny_ops.client.team import TeamCalls
@@ -37,6 +38,7 @@ from nanny_ops.client.token import TokenCalls
 from nanny_ops.client.update import UpdateCalls
 from nanny_ops.client.user import UserCalls
 from nanny_ops.client.watch import WatchCalls
+from nanny_ops.client.window import WindowCalls
 from nanny_ops.errors import (
     LoginFailed,
     NannyError,
@@ -67,6 +69,7 @@ class Client(
     RebootCalls,
     RolloutCalls,
     RunCalls,
+    ScheduleCalls,
     ScriptCalls,
     SnapshotCalls,
     TeamCalls,
@@ -75,6 +78,7 @@ class Client(
     UpdateCalls,
     UserCalls,
     WatchCalls,
+    WindowCalls,
 ):
     """Speaks for one person. Use it in a ``with`` statement, or call :meth:`close`."""
 

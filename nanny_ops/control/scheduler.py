@@ -19,6 +19,7 @@ from nanny_ops.control.services import (
     retention,
     rollup,
     runtime_setting,
+    schedule_tick,
     scheduled_scan,
 )
 from nanny_ops.control.services import investigation_trigger as triggers
@@ -64,11 +65,12 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker),)
+    sweeps += (partial(schedule_tick.advance_schedules, ticker.database, ticker.clock),)
     if not ticker.database.sqlite:  # another control plane may have changed them
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
     for sweep in sweeps:
         scheduler.add_job(_guarded(sweep), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
-    for tick in (_note_silence, _roll_up, _survey, _remove_snapshots, _investigate_scheduled):
+    for tick in (_note_silence, _roll_up, _survey, _remove_snapshots, _refresh_calendars, _investigate_scheduled):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, "interval", seconds=FLEET_INTERVAL, next_run_time=first)
     return scheduler
@@ -117,6 +119,10 @@ async def _prune(ticker: Ticker) -> None:
 
 async def _note_silence(ticker: Ticker) -> None:
     await ticker.database.write(lambda tx: inventory.mark_unreported(tx, micros(ticker.clock())))
+
+
+async def _refresh_calendars(ticker: Ticker) -> None:
+    await schedule_tick.refresh_calendars(ticker.database, ticker.clock)
 
 
 async def _survey(ticker: Ticker) -> None:

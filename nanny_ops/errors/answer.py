@@ -89,6 +89,17 @@ class Unauthorized(NannyError):
         return {"WWW-Authenticate": f'Bearer error="{self.code}"' if self.code != "unauthorized" else "Bearer"}
 
 
+class PasswordRequired(Unauthorized):
+    """Send a token with the scope read, as a bearer token or as the password of HTTP Basic."""
+
+    code = "password_required"
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """Return the challenge at which calendar programs ask for a password."""
+        return {"WWW-Authenticate": 'Basic realm="nanny-ops"'}
+
+
 class TokenMissing(Unauthorized):
     """The Authorization header is missing; send 'Authorization: Bearer <token>'."""
 

@@ -48,6 +48,8 @@ class Policy:
     times: Times | None = None
     time_zone: str = ""
     dry_runs_anytime: bool = True
+    #: Whether the agent may start the orders of its signed schedule while it cannot reach the control plane.
+    offline_windows: bool = False
 
     @property
     def demands_signatures(self) -> bool:
@@ -147,6 +149,7 @@ def report(policy: Policy, path: str) -> PolicyReport:
         times=list(policy.times.written) if policy.times is not None else None,
         time_zone=policy.time_zone,
         dry_runs_anytime=policy.dry_runs_anytime,
+        offline_windows=policy.offline_windows,
     )
 
 
@@ -231,4 +234,5 @@ _READERS: dict[str, Callable[[str, str, Any], Any]] = {
     "times": _texts,
     "time_zone": _text,
     "dry_runs_anytime": _yes,
+    "offline_windows": _yes,
 }

@@ -28,3 +28,4 @@ class PolicyReport:
     times: Words | None = None
     time_zone: Annotated[str, MaxLen(64)] = ""
     dry_runs_anytime: bool = True
+    offline_windows: bool = False

@@ -31,6 +31,7 @@ from nanny_ops.protocol.investigation import (
 from nanny_ops.protocol.legacy import LegacyMetrics
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
+from nanny_ops.protocol.offline_schedule import OfflineSchedule, OfflineScheduleRequest, OfflineStart, SignedSchedule
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, OutputChunk, Renew
 from nanny_ops.protocol.order import Order, OrderRecord, OrderResult, OrderResultAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
@@ -59,6 +60,14 @@ from nanny_ops.protocol.reboot import (
 )
 from nanny_ops.protocol.release import Release
 from nanny_ops.protocol.rollout import PlanApprovalRequest, Rollout, RolloutPlan, RolloutRequest, RolloutTarget
+from nanny_ops.protocol.schedule import (
+    Schedule,
+    ScheduleCalendar,
+    SchedulePause,
+    ScheduleRequest,
+    ScheduleRun,
+    ScheduleRunRequest,
+)
 from nanny_ops.protocol.signature import (
     Endorsement,
     ScriptSignature,
@@ -82,6 +91,7 @@ from nanny_ops.protocol.token import EnrollmentTokenRequest, Token, TokenIssued,
 from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult
 from nanny_ops.protocol.user import NewPassword, PasswordAnswer, User, UserChange, UserRequest
 from nanny_ops.protocol.watch import JobSteps, WatchClosed, WatchEnd, WatchOutput, WatchStatus, WatchStep
+from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
 #: From an agent or a person to the control plane.
 COMMANDS = (DeviceAuthStart, Authorize, Deny, Register, RegisterWithToken, Refresh, Subscribe, Ack, Renew, OutputChunk)
@@ -95,6 +105,12 @@ REQUESTS = (
     PlayReportRequest,
     ScriptUpload,
     ScriptSignature,
+    WindowRequest,
+    ScheduleRequest,
+    SchedulePause,
+    ScheduleRunRequest,
+    OfflineScheduleRequest,
+    OfflineStart,
     SigningKeyUpload,
     Endorsement,
     InvestigationRequest,
@@ -186,6 +202,13 @@ ANSWERS = (
     Order,
     OrderResultAnswer,
     SnapshotRow,
+    Window,
+    WindowPreview,
+    Schedule,
+    ScheduleRun,
+    ScheduleCalendar,
+    SignedSchedule,
+    OfflineSchedule,
     Token,
     TokenIssued,
     User,

@@ -13,7 +13,7 @@ import msgspec
 from nanny_ops.agent.client import Part
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
-from nanny_ops.agent.order import Finding, Order, Refused, convert_record
+from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Scripts
 from nanny_ops.errors import Rejected
 from nanny_ops.machine.plan import HookScript, Plan
@@ -46,6 +46,7 @@ class Patch(JobOperation[PatchRecord]):
         """Take what is needed to work."""
         super().__init__(context)
         self._scripts = Scripts(context.client, context.trust, context.policy)
+        self._offline_scripts = replace(self._scripts, kept=context.offline_scripts)
 
     def check_policy(self, order: Order) -> None:
         """Refuse what may not begin now; it does not wait: nobody expects it to begin by itself some hours later.
@@ -60,8 +61,9 @@ class Patch(JobOperation[PatchRecord]):
         """Return the job of an order. Raises Refused, Unreachable."""
         record, target = convert_record(order, PatchRecord), self.target(order)
         argv = _argv(record)
-        script = await self._scripts.fetch(record.script_id, record.script_url, mode=record.mode, target=target)
-        plan = await plan_of(record, self._scripts, target=target, signed=bool(script.signatures))
+        scripts = self._offline_scripts if OFFLINE_SINCE in order.record else self._scripts
+        script = await scripts.fetch(record.script_id, record.script_url, mode=record.mode, target=target)
+        plan = await plan_of(record, scripts, target=target, signed=bool(script.signatures))
         return ScriptJob(
             job_id=order.id,
             vmid=vmid_of(order),

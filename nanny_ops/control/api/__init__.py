@@ -28,6 +28,9 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "maintenance": ("/api/maintenances",),
     "drain": ("/api/drains",),
     "prune": ("/api/prunes",),
+    "window": ("/api/windows",),
+    "schedule": ("/api/schedules",),
+    "offline_schedule": ("/api/agent-schedule",),
     "snapshot": ("/api/snapshots",),
     "output": ("/api/operations", "/api/patches"),
     "watch": (

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Generic, TypeVar
 
-from nanny_ops.control.services import audit, change
+from nanny_ops.control.services import audit, change, parent_order
 from nanny_ops.control.services.principal import TEAM_HEADER, Person
-from nanny_ops.control.store import lease as locks
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.schedule import Schedule
 from nanny_ops.control.store.window import Window
@@ -71,7 +70,7 @@ class Definitions(Generic[T]):
 def lock(tx: Tx, team_id: str) -> None:
     """Keep other control planes from the windows, schedules and rollouts of a team until the commit."""
     if not tx.only_reads:
-        locks.lock_target(tx, team_id, "parent orders")
+        parent_order.lock(tx, team_id)
 
 
 def revision() -> int:

@@ -88,6 +88,18 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
     return Reply(answer=_begin(tx, operation, ack.claim, now))
 
 
+def adopt(tx: Tx, operation: Operation, claim: str, started_at: int, now: datetime) -> AckAnswer:
+    """Give the lease to an agent that has begun without asking, as its signed schedule allows; idempotent."""
+    if operation.status in store.UNBEGUN:
+        answer = _begin(tx, operation, claim, now)
+    else:
+        is_holder = operation.status == Status.RUNNING and operation.claim == claim
+        answer = _extend(tx, operation, now) if is_holder else _answer(operation)
+    if operation.started_at is None:
+        rows.change(tx, operation.id, started_at=started_at)
+    return answer
+
+
 def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: datetime) -> AckAnswer:
     """Extend the lease of a running operation and keep what is remarked; answer whether to go on. Raises Fenced."""
     operation = operations.owned(tx, agent, operation_id)

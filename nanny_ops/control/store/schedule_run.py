@@ -65,6 +65,13 @@ def last(tx: Tx, schedule_id: str) -> Run | None:
     return next(iter(_newest(tx, rows.c.schedule_id == schedule_id, 1)), None)
 
 
+def last_order(tx: Tx, schedule_id: str) -> str:
+    """Return the ID of the newest rollout or node maintenance of a schedule, or an empty text."""
+    return "".join(
+        run.order_id for run in _newest(tx, (rows.c.schedule_id == schedule_id) & (rows.c.order_id != ""), 1)
+    )
+
+
 def page(tx: Tx, schedule_id: str, limit: int, offset: int) -> tuple[list[Run], int]:
     """Return a page, newest first, and the total."""
     chosen = rows.c.schedule_id == schedule_id

@@ -85,6 +85,5 @@ offline_orders = Table(
     Column("schedule_id", Id, nullable=False),
     Column("occurrence", Instant, nullable=False, index=True),
     Column("place", String(255), nullable=False),
-    Column("withdrawn", Boolean, nullable=False),
     Column("draft", JSON, nullable=False),
 )

@@ -98,7 +98,6 @@ def upgrade() -> None:
         sa.Column("schedule_id", sa.String(length=64), nullable=False),
         sa.Column("occurrence", sa.BigInteger(), nullable=False),
         sa.Column("place", sa.String(length=255), nullable=False),
-        sa.Column("withdrawn", sa.Boolean(), nullable=False),
         sa.Column("draft", sa.JSON(), nullable=False),
         sa.ForeignKeyConstraint(["team_id"], ["teams.id"], name=op.f("fk_offline_orders_team_id")),
         sa.PrimaryKeyConstraint("id", name=op.f("pk_offline_orders")),

@@ -1,0 +1,91 @@
+"""Windows and their occurrences, for people."""
+
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import asdict
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.cli.list_follower import Rows, follow
+from nanny_ops.cli.table import show, show_one
+from nanny_ops.cli.value_format import lasting, printable
+from nanny_ops.protocol.window import CalendarSource, Occurrence, Window, WindowPreview
+
+
+def show_list(
+    fetch: Callable[[], Sequence[Any]], row_of: Callable[[Any], dict[str, Any]], every: float, *, as_json: bool
+) -> None:
+    """Print records as a table with the keys of their rows as headings; again ``every`` seconds, unless that is 0."""
+
+    def rows() -> Rows:
+        return [asdict(item) if as_json else row_of(item) for item in fetch()]
+
+    def draw(found: Rows) -> None:
+        show(found, {key: key for key in (found[0] if found else ["name"])}, as_json=as_json)
+
+    if every:
+        follow(rows, draw, every)
+    else:
+        draw(rows())
+
+
+def to_row(window: Window) -> dict[str, Any]:
+    """Return a window as lists show it."""
+    return {
+        "window": window.name,
+        "starts": _calendar(window.calendar) if window.calendar else window.cron or window.rrule or window.at,
+        "duration": lasting(window.duration_seconds) if window.duration_seconds else "of each event",
+        "zone": window.time_zone,
+        "open": period(window.current),
+        "next": period(window.next) or "never",
+    }
+
+
+def show_window(window: Window, *, as_json: bool) -> None:
+    """Print a window, and its warnings on stderr."""
+    blackouts = window.blackouts
+    more = {
+        "jitter": lasting(window.jitter_seconds) if window.jitter_seconds else "",
+        "blackouts": [
+            *(f"{dates.start}{dates.end and '..'}{dates.end} {dates.reason}".strip() for dates in blackouts.dates),
+            *(f"holidays in {code}" for code in blackouts.holidays),
+            *map(_calendar, blackouts.calendars),
+        ],
+        "description": window.description,
+    }
+    show_one(asdict(window) if as_json else to_row(window) | more, as_json=as_json)
+    for warning in window.warnings:
+        print(printable(warning), file=sys.stderr)
+
+
+def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
+    """Print occurrences in local time and UTC."""
+    if as_json:
+        show_one(asdict(preview), as_json=True)
+        return
+    rows = [
+        {
+            "local": period(item),
+            "utc": between(item.start, item.end),
+            "note": f"Suppressed. {item.reason}" if item.suppressed else item.note,
+        }
+        for item in preview.occurrences
+    ]
+    show(rows, {preview.time_zone: "local", "UTC": "utc", "note": "note"}, as_json=False)
+
+
+def period(occurrence: Occurrence | None) -> str:
+    """Write an occurrence in local time; None is nothing."""
+    return between(occurrence.local_start, occurrence.local_end) if occurrence else ""
+
+
+def between(start: str, end: str) -> str:
+    """Write two times as ``Sat 2027-01-02 22:00-05:00+1d``."""
+    first, last = datetime.fromisoformat(start), datetime.fromisoformat(end)
+    days = (last.date() - first.date()).days
+    return f"{first:%a %Y-%m-%d %H:%M}-{last:%H:%M}" + (f"{days:+}d" if days else "")
+
+
+def _calendar(source: CalendarSource) -> str:
+    where = f"calendar at {source.url}" if source.url else "uploaded calendar"
+    return f"'{source.summary}' in {where}" if source.summary else where

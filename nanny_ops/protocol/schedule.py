@@ -1,0 +1,102 @@
+"""Schedules: a rollout or node maintenance in each occurrence of a window."""
+
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+from annotated_types import Ge, Le, MaxLen
+
+from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.window import LONGEST, Description, Name, Occurrence, Time
+
+#: ``blocked``: earlier work is halted or paused. ``failed``: nothing could be started. ``missed``: no control plane
+#: ran during the occurrence. ``offline``: the same, but agents opened it.
+RunState = Literal["open", "closed", "skipped", "missed", "offline", "blocked", "failed"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleRequest(RolloutTerms):
+    """A schedule; ``window`` is an ID or a name."""
+
+    name: Name
+    description: Description = ""
+    window: Name
+    #: Drain, patch and refill the selected nodes one after the other, instead of a rollout.
+    maintenance: MaintenanceOptions | None = None
+    #: Let agents whose local policy allows it open the window while they cannot reach the control plane.
+    offline: bool = False
+    team_id: Annotated[str, MaxLen(64)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SchedulePause:
+    """A pause; ``until`` is in the time zone of the window unless it has an offset, and empty for no end."""
+
+    until: Time = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleRunRequest:
+    """Open a window of this length now; ``force`` also does so in a blackout."""
+
+    duration_seconds: Annotated[int, Ge(1), Le(LONGEST)] = 4 * 3600
+    force: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleRun:
+    """What became of an occurrence; ``result`` is the present state or the outcome of the work that it started."""
+
+    id: str
+    schedule_id: str
+    trigger: Literal["window", "manual"]
+    start: str
+    end: str
+    state: RunState
+    reason: str
+    rollout_id: str
+    maintenance_id: str
+    result: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Schedule(ScheduleRequest):
+    """A schedule; it is ``finished`` when its window will not open again. ``window`` is the window's name."""
+
+    id: str
+    window_id: str
+    time_zone: str
+    state: Literal["active", "paused", "finished"]
+    paused_until: str | None
+    #: The start of the occurrence that will be skipped.
+    skip_at: str | None
+    next: Occurrence | None
+    last_run: ScheduleRun | None
+    missed: int
+    created_by: str
+    created_at: str
+    updated_at: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class CalendarEntry:
+    """A past run or a coming occurrence of a schedule; local times are in the time zone of the calendar."""
+
+    schedule_id: str
+    name: str
+    start: str
+    end: str
+    local_start: str
+    local_end: str
+    state: RunState | Literal["planned", "paused", "suppressed"]
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleCalendar:
+    """The entries that start in a month, in order; ``truncated`` if there are more."""
+
+    month: str
+    time_zone: str
+    entries: list[CalendarEntry]
+    truncated: bool
