@@ -85,6 +85,7 @@ class ScheduleKeeper:
             self._forget()  # the old one is withdrawn, also if the new one cannot be verified or stored
             await self._accept(signed)
             atomic_file.replace(self._file, answer.body)
+            log.info("event=schedule_stored orders=%d", sum(len(item.orders) for item in self._occurrences))
 
     async def _accept(self, signed: SignedSchedule) -> None:
         message = schedule_message(self._context.agent_id, signed.document)

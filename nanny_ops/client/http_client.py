@@ -77,8 +77,8 @@ class Client(
     TokenCalls,
     UpdateCalls,
     UserCalls,
-    WatchCalls,
     WindowCalls,
+    WatchCalls,
 ):
     """Speaks for one person. Use it in a ``with`` statement, or call :meth:`close`."""
 

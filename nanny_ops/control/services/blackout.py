@@ -26,6 +26,8 @@ def check(blackouts: Blackouts, year: int) -> None:
     """Raise ValidationFailed for an invalid date range or country."""
     for dates in blackouts.dates:
         _parse_range(dates)
+        if "\0" in dates.reason:
+            raise _refusal("dates", "remove the NUL character from the reason.")
     for code in blackouts.holidays:
         _holidays(code, year)
 

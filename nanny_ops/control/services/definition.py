@@ -46,11 +46,13 @@ class Definitions(Generic[T]):
         lock(tx, found.team_id)
         return self.get(tx, [found.team_id], found.id)
 
-    def check_name(self, tx: Tx, team_id: str, name: str, old: T | None) -> None:
-        """Raise ValidationFailed for an invalid name, and Conflict if another than ``old`` has it."""
+    def check_name(self, tx: Tx, team_id: str, name: str, description: str, old: T | None) -> None:
+        """Raise ValidationFailed for an invalid text, and Conflict if another than ``old`` has the name."""
         if not re.fullmatch(r"\w[^/]*(?<! )", name) or not name.isprintable():
             sentence = "name: begin with a letter or digit, and leave out '/', control characters and a final space."
             raise ValidationFailed(sentence, field="name")
+        if "\0" in description:
+            raise ValidationFailed("description: remove the NUL character.", field="description")
         if name in RESERVED:
             raise ValidationFailed(f"name: '{name}' is reserved; choose another.", field="name")
         if any(old is None or other.id != old.id for other in self.find(tx, name, [team_id])):

@@ -43,7 +43,7 @@ def draft(
     old = SCHEDULES.get_to_change(tx, person, key, request.team_id) if key else None
     team_id = old.team_id if old else person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
-    SCHEDULES.check_name(tx, team_id, request.name, old)
+    SCHEDULES.check_name(tx, team_id, request.name, request.description, old)
     window, at = WINDOWS.get(tx, [team_id], request.window), micros(now)
     schedule_work.check(tx, team_id, request)
     first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": at, "checked_at": at}

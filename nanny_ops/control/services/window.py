@@ -42,7 +42,7 @@ def upcoming(tx: Tx, window_id: str, now: datetime, count: int) -> list[Span]:
 
 def check(tx: Tx, team_id: str, old: Window | None, new: Occurrences, now: datetime) -> None:
     """Raise Conflict if the name is taken, or if schedules of the window would collide with others."""
-    WINDOWS.check_name(tx, team_id, new.window.name, old)
+    WINDOWS.check_name(tx, team_id, new.window.name, new.window.description, old)
     if old is not None:
         schedule_conflict.check_window(tx, old, new, now)
 
@@ -51,7 +51,7 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     """Store a window that :func:`occurrence.check` has accepted. Raises Forbidden, NotFound, Conflict."""
     team_id = person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
-    WINDOWS.check_name(tx, team_id, request.name, None)
+    WINDOWS.check_name(tx, team_id, request.name, request.description, None)
     body, at = asdict(replace(request, team_id=team_id)), micros(now)
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
     store.add(tx, window)

@@ -1,0 +1,45 @@
+"""A real agent patches a real container while its control plane is dead, and nothing runs twice afterwards."""
+
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.lab.lab import Lab
+from nanny_ops.protocol.clock import now, stamp
+from tests.e2e.site import Site, until
+
+pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
+PATIENCE = 120
+
+
+def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) -> None:
+    policy = tmp_path / "policy.toml"
+    policy.write_text("offline_windows = true\n")
+    settings = {"NANNY_AGENT_POLICY_FILE": str(policy), "NANNY_AGENT_PULL_INTERVAL": "5"}
+    site = Site(lab, tmp_path / "site", lab.nodes[:1], agent_settings=settings)
+    try:
+        site.open()
+        agent, runs = site.post.agent, site.container(site.post.vmid).rootfs / "var/log/offline-runs"
+        until(lambda: site.rows("/api/proxmox/guests"), "the inventory", PATIENCE)
+        script = site.upload("#!/bin/sh\necho ran >>/var/log/offline-runs\necho '[]'\n")
+        window = {"name": "soon", "at": "2045-01-01", "duration_seconds": 3600}
+        site.operator.post("/api/windows", json=window).raise_for_status()
+        terms = {"select": {"vmids": [site.post.vmid]}, "policy": {"mode": "apply", "script_id": script}}
+        site.operator.post("/api/schedules", json={"name": "web", "window": "soon", "offline": True, **terms})
+        site.operator.put("/api/windows/soon", json=window | {"at": stamp(now() + timedelta(seconds=30))})
+        agent.wait_for_log("event=schedule_stored orders=1", deadline=PATIENCE)
+        site.server.kill()
+        agent.kill()
+        agent.start(linked=False)
+        agent.wait_for_log("event=offline_start", deadline=PATIENCE)
+        until(runs.exists, "the patch", PATIENCE)
+        agent.kill()
+        site.start_plane()
+        agent.start()
+        until(
+            lambda: [run["result"] for run in site.rows("/api/schedules/web/runs")] == ["1 ok"], "the report", PATIENCE
+        )
+        assert (runs.read_text(), site.rows("/api/rollouts")) == ("ran\n", [])
+    finally:
+        site.close()
