@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 Risk = Literal["low", "medium", "high"]
-ActionKind = Literal["patch_dry_run", "patch_apply", "reboot", "proxmox_config", "manual"]
+ActionKind = Literal["patch_dry_run", "patch_apply", "reboot", "investigation", "proxmox_config", "manual"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,6 +61,8 @@ class Action:
     requires_approval: bool = False
     rollback: str = ""
     success_metric: str = ""
+    #: What a model advises to check first.
+    caution: str = ""
     depends_on: list[str] = field(default_factory=list)
     team_id: str = ""
     tool: str = ""
@@ -79,7 +81,7 @@ class ActionOutcome:
 
 @dataclass(frozen=True, kw_only=True)
 class ToolResult:
-    """A tool's answer. ``rows`` has at most 100 of ``total`` rows; ``sources`` are API paths with the same data."""
+    """A tool's answer. ``rows`` has the first of ``total`` rows; ``sources`` are API paths with the same data."""
 
     status: Literal["ok", "insufficient_data", "error"] = "ok"
     summary: str
@@ -87,8 +89,10 @@ class ToolResult:
     rows: list[dict[str, Any]] = field(default_factory=list)
     total: int = 0
     sources: list[str] = field(default_factory=list)
-    #: Ids of the nodes, guests and hosts that the answer is about; "them" in a follow-up means these.
+    #: Names of the hosts and guests that the answer is about; "them" in a follow-up means these.
     subjects: list[str] = field(default_factory=list)
+    #: Names of those for which the data gives no answer.
+    unknown: list[str] = field(default_factory=list)
     recommendations: list[Recommendation] = field(default_factory=list)
     actions: list[Action] = field(default_factory=list)
 

@@ -54,6 +54,7 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "chat": ("/api/events", "/api/messages", "/api/sessions"),
     "event": ("/api/proxmox",),
     "fleet": ("/api/proxmox",),
+    "supply": ("/api/supply-catalog",),
     "upkeep": ("/api/upkeep",),
     "history": ("/api/proxmox",),
     "host": ("/api/hosts",),

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.llm.chain import ModelChain
+from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store.database import Database
@@ -19,8 +19,7 @@ STEPS = {
     "actions": "ActionsSubAgent",
     "report": "ReportingSubAgent",
 }
-#: Types of the events of a step.
-TOOL_CALL, TOOL_RESULT, REASONING = "tool.call", "tool.result", "reasoning"
+#: Stores an event of a step, given its type and data.
 Emit = Callable[[str, dict[str, Any]], Awaitable[None]]
 
 
@@ -33,7 +32,7 @@ class Context:
     clock: Callable[[], datetime]
     person: Person
     run_id: str = ""
-    chain: ModelChain | None = None
+    models: ModelCache | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,8 +43,8 @@ class Memory:
     calls: list[ToolCall] = field(default_factory=list)
     subjects: list[str] = field(default_factory=list)
     investigation_id: str = ""
-    #: Whether the assistant has asked back, so that the next message completes ``question``.
-    asked_back: bool = False
+    #: The name in ``question`` that the assistant has asked about, empty if one was lacking; the answer replaces it.
+    unresolved: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

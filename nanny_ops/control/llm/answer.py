@@ -61,13 +61,14 @@ class _Resolution(Struct, tag_field="response_type", tag="resolution"):
 def parse_answer(text: str) -> DiagnosticStep | Diagnosis:
     """Read a model's answer. Raises ValueError with a message from which the model can correct it."""
     try:
-        answer = msgspec.convert(_read_object(text), _Step | _Resolution, strict=False)
+        answer = msgspec.convert(read_object(text), _Step | _Resolution, strict=False)
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(str(error)[:200]) from None
     return _to_step(answer) if isinstance(answer, _Step) else _to_diagnosis(answer)
 
 
-def _read_object(text: str) -> dict[str, Any]:
+def read_object(text: str) -> dict[str, Any]:
+    """Return the JSON object of an answer, without reasoning, code fence and null fields. Raises ValueError."""
     text = THINKING.sub("", text).strip()
     if not text.startswith("{") and (fenced := FENCE.search(text)):
         text = fenced[1]

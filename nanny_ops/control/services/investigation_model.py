@@ -81,7 +81,7 @@ class ModelAdvisor:
             raise ModelFailed(f"The model {second.model} gave an invalid answer twice: {error}.") from None
 
     async def _complete(self, transcript: Transcript, prompt: Prompt) -> Completion:
-        await self._check_budgets(transcript.tokens, prompt.tokens)
+        await check_budgets(self.database, self.settings, self.clock(), transcript.tokens, prompt.tokens)
         prompt, team_id = replace(prompt, episode_id=transcript.episode_id), transcript.operation.team_id
         answer = await self.models.complete(prompt, team_id=team_id, config="investigation", accept=parse_answer)
         tokens = answer.prompt_tokens + answer.completion_tokens
@@ -92,10 +92,12 @@ class ModelAdvisor:
         transcript.episode_id = transcript.episode_id or answer.episode_id
         return answer
 
-    async def _check_budgets(self, used: int, needed: int) -> None:
-        limit, daily = self.settings.investigation_max_tokens, self.settings.llm_daily_tokens
-        if used + needed > limit:
-            raise BudgetExhausted(f"The limit of {limit} tokens was reached.")
-        midnight = micros(self.clock().replace(hour=0, minute=0, second=0, microsecond=0))
-        if daily and await self.database.read(lambda tx: store.tokens_since(tx, midnight)) + needed > daily:
-            raise BudgetExhausted(f"Today's budget of {daily} tokens is used up.")
+
+async def check_budgets(database: Database, settings: Settings, now: datetime, used: int, needed: int) -> None:
+    """Raise BudgetExhausted if a request would exceed the tokens of its order, or those of the day."""
+    limit, daily = settings.investigation_max_tokens, settings.llm_daily_tokens
+    if used + needed > limit:
+        raise BudgetExhausted(f"The limit of {limit} tokens was reached.")
+    midnight = micros(now.replace(hour=0, minute=0, second=0, microsecond=0))
+    if daily and await database.read(lambda tx: store.tokens_since(tx, midnight)) + needed > daily:
+        raise BudgetExhausted(f"Today's budget of {daily} tokens is used up.")

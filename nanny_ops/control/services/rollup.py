@@ -12,6 +12,7 @@ from datetime import datetime
 from nanny_ops.control.services import series
 from nanny_ops.control.services.series import NAN, Series
 from nanny_ops.control.services.usage import COLUMNS, COUNTERS
+from nanny_ops.control.services.usage_summary import summarize
 from nanny_ops.control.store import usage as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.usage import HOUR, Day, Progress, Raw
@@ -52,8 +53,8 @@ def compute(tx: Tx, progress: Progress) -> list[Day]:
         fresh = dict(slots(point, start, start + HOUR))
         if fresh:
             old = stored.get(key)
-            body = series.pack(_with(series.unpack(old) if old is not None else None, fresh), "f")
-            rows.append(Day(progress.scope, key, day, progress.team_id, body))
+            merged = _with(series.unpack(old) if old is not None else None, fresh)
+            rows.append(Day(progress.scope, key, day, progress.team_id, series.pack(merged, "f"), summarize(merged)))
     return rows
 
 

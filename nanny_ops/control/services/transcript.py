@@ -11,9 +11,10 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.investigation import TOKENS, TRANSCRIPT
 from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp
 from nanny_ops.protocol.diagnosis import Scope, StepResults
-from nanny_ops.protocol.investigation import InvestigationStep
+from nanny_ops.protocol.investigation import LONGEST_ISSUE, InvestigationStep
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.watch import STEP
 
@@ -32,11 +33,12 @@ class Transcript:
     steps: list[InvestigationStep] = field(default_factory=list)
     tokens: int = 0
     episode_id: str = ""
+    notes: list[str] = field(default_factory=list)
 
     @property
     def question(self) -> str:
-        """Return the problem as it was described."""
-        return str(self.operation.request["issue"])
+        """Return the problem as it was described, and what operators have added since."""
+        return "\n".join([self.operation.request["issue"], *self.notes])
 
     @property
     def scope(self) -> Scope:
@@ -84,6 +86,8 @@ def load(tx: Tx, operation: Operation) -> Transcript:
             transcript.steps.append(convert(event.data["step"], InvestigationStep))
         elif "results" in event.data:
             transcript.steps[-1] = replace(transcript.steps[-1], results=convert(event.data["results"], StepResults))
+        elif "note" in event.data:
+            transcript.notes.append(event.data["note"])
         else:
             transcript.description = event.data["description"]
     for event in events.of_order(tx, operation.id, 0, MAX_EVENTS, type_=TOKENS):
@@ -96,6 +100,16 @@ def add_description(tx: Tx, transcript: Transcript, description: str, now: datet
     """Store how the agent describes its system."""
     transcript.description = description
     events.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
+
+
+def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: datetime) -> None:
+    """Store an operator's hint, once. Raises Conflict if rules and models would not read that much."""
+    if note in transcript.notes:
+        return
+    if len(transcript.question) + len(note) >= LONGEST_ISSUE:
+        raise Conflict(f"A problem and its hints may have {LONGEST_ISSUE} characters; shorten the hint.")
+    transcript.notes.append(note)
+    events.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
 
 
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:

@@ -35,8 +35,9 @@ def patches_since(tx: Tx, outcomes: Collection[str], since: int) -> list[Operati
 
 
 def tokens_since(tx: Tx, since: int) -> int:
-    """Return the tokens that the investigations of all teams have used since a time."""
-    recent = select(operations.c.id).where(_INVESTIGATION & (_RUNNING | (operations.c.finished_at >= since)))
+    """Return the tokens that the orders of all teams have used since a time."""
+    uses_models = operations.c.kind.in_(("investigation", "run", "generation"))
+    recent = select(operations.c.id).where(uses_models & (_RUNNING | (operations.c.finished_at >= since)))
     chosen = order_events.c.order_id.in_(recent) & (order_events.c.type == TOKENS) & (order_events.c.at >= since)
     total = select(func.sum(order_events.c.data["tokens"].as_integer())).where(chosen)
     return int(tx.connection.execute(total).scalar() or 0)

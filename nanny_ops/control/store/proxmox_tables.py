@@ -208,6 +208,7 @@ usage_days = Table(
     Column("day", Integer, primary_key=True, autoincrement=False),
     team_column(),
     Column("body", LargeBinary, nullable=False),
+    Column("summary", LargeBinary),
     Index("ix_usage_days_day", "day"),
 )
 

@@ -20,6 +20,7 @@ from nanny_ops.control.store.play_report_tables import play_reports
 from nanny_ops.control.store.proxmox_tables import clusters
 from nanny_ops.control.store.rollout_tables import rollouts
 from nanny_ops.control.store.schedule_tables import schedules
+from nanny_ops.control.store.supply import supply_options
 from nanny_ops.control.store.thread_tables import threads
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ METADATA, *_ = (
     identities,
     patch_batches,
     play_reports,
+    supply_options,
     rollouts,
     schedules,
 )

@@ -49,6 +49,7 @@ STAYING = frozenset(
         "saved_references",
         "scripts",
         "signing_keys",
+        "supply_options",
         "threads",
         "wakeups",
         "windows",

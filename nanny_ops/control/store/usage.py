@@ -35,6 +35,7 @@ class Day:
     day: int
     team_id: str
     body: bytes
+    summary: bytes | None = None
 
 
 @dataclass(frozen=True)
@@ -81,7 +82,7 @@ def days_of(tx: Tx, scope: str, teams: Collection[str], key: str, first: int, la
 def put_days(tx: Tx, rows: Sequence[Day]) -> None:
     """Store days, replacing earlier rows."""
     made = _insert(tx)(usage_days)
-    changed = {"body": made.excluded.body}
+    changed = {"body": made.excluded.body, "summary": made.excluded.summary}
     upsert = made.on_conflict_do_update(index_elements=["scope", "object", "day"], set_=changed)
     tx.connection.execute(upsert, [vars(row) for row in rows])
 

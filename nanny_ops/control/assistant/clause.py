@@ -1,0 +1,328 @@
+"""Split a question into clauses, and resolve the names and quantities in each against the inventory."""
+
+import re
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+from nanny_ops.control.assistant import intent, start_time
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.intent import WORD, Intent, search
+from nanny_ops.control.assistant.target_filter import Filter, labels_of
+from nanny_ops.control.assistant.tools.inventory import addresses_of
+from nanny_ops.control.assistant.tools.updates import FAMILIES, expand
+from nanny_ops.control.services.supply import gibibytes
+from nanny_ops.control.store import window as windows
+
+#: Characters of a message that are read as its question.
+MAX_QUESTION = 600
+SYSTEMS = frozenset({"debian", "ubuntu", "alpine", "fedora", "centos", "rocky", "alma", "suse", "arch", "windows"})
+_NUMBERS = ("two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+_REWRITES = {
+    "\u2019": "'",
+    r"\b(?:can'?t|cannot)\b": "can not",
+    r"\bwon'?t\b": "will not",
+    r"\b(is|are|was|were|do|does|did|has|have|would|could|should)n'?t\b": r"\1 not",
+    r"\b(what|how|where|who|there|that)'?s\b": r"\1 is",
+    r"'(?:s|re|ve|d|ll|m)\b": "",
+    r"\bvirtual machine": "vm",
+    r"\b(?:please|pls|kindly|(?<!to )go ahead and)\b": "",
+    r"\bone (?=node|host|core|cpu|day|week|month|hour)": "1 ",
+    r"(?<![\w.])@[\w:.-]*\w": "",
+    **{rf"(?<![\w-]){word}(?![\w-])": str(number) for number, word in enumerate(_NUMBERS, 2)},
+}
+_OPENING = re.compile(
+    r"^(?:(?:and|then|also|so|now|just|but|hey|hi|ok|okay|let|lets|(?:can|could|would|will) you|(?:i|we) (?:would )?(?:want|like|need)(?: you)? to) )+"
+)
+_BOUNDARY = re.compile(r"([?!;\n]+|[.,](?= |$)| (?:and|then|or|but|plus)(?= ))")
+_EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|leave|not(?= on| touch|$)"
+_GUEST_NOUNS = frozenset({"guest", "vm", "ct", "container", "lxc", "vmid"})
+_NAMING = _GUEST_NOUNS | {
+    "node",
+    "host",
+    "named",
+    "called",
+    "on",
+    "investigate",
+    "patch",
+    "reboot",
+    "except",
+    "is",
+    "does",
+}
+_LABELS = {"tag": "tags", "tagged": "tags", "pool": "pools", "cluster": "clusters"}
+_UNIT = r"[mgt]i?b?|gigs?|cores?|v?cpus?|percent|[hd]|hours?|days?|weeks?|months?|years?|minutes?"
+_DAYS = {"h": 1 / 24, "d": 1, "w": 7, "m": 30, "q": 90, "y": 365}
+_KINDS = {
+    "lxc": r"containers?|lxcs?|cts?",
+    "qemu": r"vms?|kvm",
+    "guest": r"guests?(?!.agent)",
+    "host": r"nodes?|hosts?|hypervisors?",
+}
+_STATES = {
+    "template": "templates?",
+    "unknown": "unknown",
+    "stopped": "{down}",
+    "running": r"(running|active) ({guest}|ones)|(are|is) (\w+ ){0,2}(running|up|online)(?= on| now| right|$)",
+}
+
+
+@dataclass
+class Clause:
+    """A part of a question. ``text`` has placeholders for names; ``arguments`` has all that it says."""
+
+    text: str = ""
+    intent: Intent | None = None
+    arguments: dict[str, Any] = field(default_factory=dict)
+    unknown: list[str] = field(default_factory=list)
+    advisories: list[str] = field(default_factory=list)
+    #: What stands between it and the clause before, such as "and".
+    joint: str = ""
+
+    def add(self, name: str, value: str) -> None:
+        """Add a value to an argument that is a list."""
+        if value not in self.arguments.setdefault(name, []):
+            self.arguments[name].append(value)
+
+
+class Reader:
+    """Reads questions about one fleet."""
+
+    def __init__(self, view: FleetView) -> None:
+        """Take the fleet whose names count."""
+        self._view = view
+        self._other_names: dict[str, tuple[str, str, str] | None] = {}
+
+    def clauses(self, question: str) -> list[Clause]:
+        """Return the clauses; a piece without a request of its own stays with its neighbour. Raises for names."""
+        text = question[:MAX_QUESTION].lower()
+        for pattern, replacement in _REWRITES.items():
+            text = re.sub(pattern, replacement, text)
+        pieces = ["", *_BOUNDARY.split(text)]
+        sources: list[str] = []
+        found: list[Clause] = []
+        for joint, piece in zip(pieces[::2], pieces[1::2], strict=True):
+            clause = self._read(piece, joint)
+            if not clause.text:
+                continue
+            if found and found[-1].intent and found[-1].intent.reply in {"help", "thanks"}:
+                del found[-1], sources[-1]
+            if found and _belong_together(found[-1], clause):
+                sources[-1] += joint + piece
+                found[-1] = self._read(sources[-1], found[-1].joint)
+            else:
+                sources.append(piece)
+                found.append(clause)
+        return found
+
+    def _read(self, source: str, joint: str) -> Clause:
+        clause, words = Clause(joint=joint.strip()), WORD.findall(source.replace("%", " percent"))
+        quoted = re.findall(r"[\"'`]([\w.-]+)[\"'`]", source)
+        marked: list[str] = []
+        for before, word, after in zip(["", *words], words, [*words[1:], ""], strict=False):
+            excluding = bool(
+                search(_EXCEPT, " ".join(marked)) or ("exclude" in clause.arguments and before in {"and", "or"})
+            )
+            marked.append(self._mark(clause, "named" if word in quoted else before, word, after, excluding=excluding))
+        clause.text = text = _OPENING.sub("", " ".join(marked))
+        clause.intent = intent.match(text)
+        clause.arguments |= intent.arguments(clause.intent, text) | _quantities(text) | _selectors(text)
+        times = " ".join(found[0].strip() for found in start_time.PARTS.finditer(text))
+        clause.unknown = [word for word in clause.unknown if word not in times.split()]
+        if times or search("now|immediately|asap", text):
+            clause.arguments["when"] = times or "now"
+        return clause
+
+    def _mark(self, clause: Clause, before: str, word: str, after: str, *, excluding: bool) -> str:
+        """Note what a word names, and return its placeholder."""
+        if re.fullmatch(r"(?:cve|dsa|usn|rhsa)-[\d:-]+", word):
+            clause.advisories.append(word.upper())
+            return "cve"
+        if found := re.fullmatch(r"(inv|patch)-[\da-f-]{36}", word):
+            clause.arguments["investigation_id" if found[1] == "inv" else "order_id"] = word
+            return "investigation" if found[1] == "inv" else "ORDER"
+        if before in SYSTEMS and re.fullmatch(r"\d\d?(\.\d+)?", word) and "os" in clause.arguments:
+            clause.arguments["os"][-1] += f" {word}"
+            return "GROUP"
+        if (
+            named := self._label(before, word, after) or self._target(before, word, after) or self._other(word)
+        ) is None:
+            if (
+                intent.is_word(word)
+                or re.fullmatch(rf"[\d.]+({_UNIT})?|n\+1", word)
+                or start_time.PARTS.fullmatch(word)
+            ):
+                return word
+            spelled = intent.corrected(word)
+            clause.unknown += [word] if spelled == word else []
+            return spelled
+        argument, value, placeholder = named
+        if argument == "window":
+            clause.arguments[argument] = value
+        elif excluding:
+            self._exclude(clause, argument, value)
+        else:
+            clause.add(argument, value)
+        return placeholder
+
+    def _exclude(self, clause: Clause, argument: str, value: str) -> None:
+        if argument in {"packages", "storages"}:
+            clause.unknown.append(f"except {value}")
+            return
+        for target in Filter.model_validate({argument: [value]}).matching(self._view):
+            clause.add("exclude", target.ref)
+            for guest in self._view.targets if target.is_node else ():
+                if (guest.scope, guest.node) == (target.scope, target.node):
+                    clause.add("exclude", guest.ref)
+
+    def _label(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
+        """Resolve a word that stands beside "tag", "pool", "cluster", "window" or "storage"."""
+        if "window" in {before, after} and word in self._windows:
+            return "window", self._windows[word], "WINDOW"
+        if "storage" in {before, after} and word in self._labels["storages"]:
+            return "storages", word, "STORAGE"
+        for argument in filter(None, (_LABELS.get(before), _LABELS.get(after))):
+            if word in self._labels[argument] or (before in {"tag", "tagged"} and not intent.is_word(word)):
+                return argument, word, "GROUP"
+        if word in self._labels["tags"] and search("guests|vms|containers|servers|machines", after):
+            return "tags", word, "GROUP"
+        return None
+
+    def _target(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
+        """Resolve a host or guest; one that is called like a common word needs a word before it that says so."""
+        names = self._view.names
+        word = word if word in names else re.sub(r"^(?:vm|ct|lxc|qemu)[-:]?(?=\d{3,9}$)", "", word)
+        if word.isdecimal():
+            is_amount = re.fullmatch(_UNIT, after) or before in {"top", "than", "over", "above", "first", "at"}
+            is_name = not is_amount and (
+                word in names or (len(word) > 2 and before in _NAMING | {"of", "and", "about"})
+            )
+        else:
+            is_name = (word in names and (not intent.is_word(word) or before in _NAMING)) or bool(
+                re.fullmatch(r"\*?[\w.-]+\*", word)
+            )
+        if not is_name:
+            return None
+        found = self._view.find(word)
+        return (
+            ("targets", word, "GROUP")
+            if "*" in word
+            else ("targets", found[0].ref, "GUEST" if found[0].vmid else "HOST")
+        )
+
+    def _other(self, word: str) -> tuple[str, str, str] | None:
+        if word not in self._other_names:
+            self._other_names[word] = self._look_up(word)
+        return self._other_names[word]
+
+    def _look_up(self, word: str) -> tuple[str, str, str] | None:
+        if word in SYSTEMS - {"windows"} or (word == "windows" and not self._windows):
+            return "os", word, "GROUP" if word != "windows" else word
+        if word in FAMILIES:
+            return "packages", word, word if word == "kernel" else "PACKAGE"
+        if intent.is_word(word) or word.isdecimal() or "*" in word:
+            return None
+        for argument, known in self._labels.items():
+            if name := next(
+                (name for name in (word, {"production": "prod", "prod": "production"}.get(word)) if name in known), None
+            ):
+                return argument, name, "STORAGE" if argument == "storages" else "GROUP"
+        if word[0].isdigit() and (owners := [item for item in self._view.targets if word in addresses_of(item)]):
+            return "targets", owners[0].ref, "GUEST" if owners[0].vmid else "HOST"
+        if expand(self._view, [word]):
+            return "packages", word, "PACKAGE"
+        numbered = re.compile(rf"{re.escape(word)}[-_\d]", re.IGNORECASE)
+        is_prefix = word.isalpha() and any(numbered.match(target.name) for target in self._view.targets)
+        return ("targets", f"{word}[-_0-9]*", "GROUP") if is_prefix else None
+
+    @cached_property
+    def _labels(self) -> dict[str, set[str]]:
+        found = {f"{noun}s": labels_of(self._view, noun) for noun in ("cluster", "tag", "pool")}
+        return found | {"storages": {item.name.lower() for item in self._view.storages}}
+
+    @cached_property
+    def _windows(self) -> dict[str, str]:
+        found, _ = windows.page(self._view.tx, self._view.person.teams, 1000, 0, "")
+        return {item.name.lower(): item.name for item in found}
+
+
+def _belong_together(first: Clause, second: Clause) -> bool:
+    asks = search(r"^(which|what|how|where|when|who|is|are|do|does|list|show|any\w*)", second.text)
+    if (
+        first.intent
+        and first.intent.tools == ["patch_targets"]
+        and search(r"^(do not |no |never |without )?({reboot})|^(only|not|except|skip|leave|do not)", second.text)
+    ):
+        return not search(r"^({reboot}) .*(GUEST|HOST)", second.text)
+    if first.intent and first.intent.tools[:1] in (["start_investigation"], ["tell_investigation"], ["runbook_search"]):
+        return True
+    if second.intent is None or second.intent.reply == "thanks" or search("^({size})", second.text):
+        return True
+    if first.intent is None:
+        return not search("^(patch|update|upgrade|reboot|investigate|install|apply)", second.text)
+    if second.intent.weak:
+        return not asks or first.intent.tools == ["node_loss"]
+    is_bare = not search(r"is|are|have|has|do|does|many|runs?|running|{down}", first.text) and second.joint in {
+        "and",
+        "or",
+        ",",
+    }
+    return first.intent.tools == ["inventory_search"] and is_bare and not search("^(patch|update|reboot)", second.text)
+
+
+def _selectors(text: str) -> dict[str, Any]:
+    """Return the kind and status that a clause asks for; the noun in "container web1" selects nothing."""
+    text = (
+        re.sub(
+            r"\b(?:guest|vm|ct|container|lxc) GUEST|\b(?:node|host) HOST|\b(?:per|each|by|on(?: \w+)?) (?:node|host)\b",
+            " ",
+            text,
+        )
+        if search("{guest}|HOST", text)
+        else text
+    )
+    wanted, *unwanted = re.split(r"\b(?:except|excluding|but not|other than)\b", text, maxsplit=1)
+    kinds = {kind for kind, pattern in _KINDS.items() if search(pattern, wanted)}
+    found: dict[str, Any] = {}
+    if "host" in kinds and len(kinds) > 1:
+        kinds = {"all"} if search("and|or", text) else kinds - {"host"}
+    if kinds and "GUEST" not in wanted:
+        found["kind"] = kinds.pop() if len(kinds) == 1 else "guest"
+    for kind, other in (("host", "guest"), ("qemu", "lxc"), ("lxc", "qemu")):
+        if unwanted and "GROUP" not in unwanted[0] and search(_KINDS[kind], unwanted[0]):
+            found["kind"] = other
+    if status := next((status for status, pattern in _STATES.items() if search(pattern, wanted)), None):
+        found["status"] = status
+    return found
+
+
+def _quantities(text: str) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    if period := search(
+        r"(\d{1,4}) ?([hd]|(?:hour|day|week|month|year)s?)|(?:a|an|last|past|this|next) (hour|day|week|month|quarter|year)",
+        text,
+    ):
+        found["days"] = int(period[1] or 1) * _DAYS[(period[2] or period[3])[0]]
+    elif recent := search("today|yesterday|last night|overnight|this morning|weekend", text):
+        found["days"] = {"yesterday": 2, "weekend": 7}.get(recent[0], 1)
+    if cores := search(r"(\d{1,4})[ -]?(?:cores?|v?cpus?)", text):
+        found["cores"] = int(cores[1])
+    for size in re.finditer(r"\b(\d{1,6}(?:\.\d{1,3})?) ?([mgt])(?:i?b|igs?)?\b( (?:of )?(?:disk|storage))?", text):
+        found["disk_gib" if size[3] else "memory_gib"] = gibibytes(size[1] + size[2])
+    for name, words in (("above", "above|over|more than|exceed\\w*|beyond"), ("below", "below|under|less than")):
+        if bound := search(rf"(?:{words}) (\d{{1,6}}(?:\.\d{{1,3}})?) ?({_UNIT})?", text):
+            found[name] = float(bound[1])
+            if size_gib := bound[2] and gibibytes(bound[1] + bound[2]):
+                found |= {
+                    name: size_gib,
+                    "metric": "disk_size"
+                    if search("{disk}", text)
+                    else "memory_used"
+                    if search(r"us\w+", text)
+                    else "memory_size",
+                }
+            elif search("{cpu}", bound[2] or ""):
+                found["metric"] = "cores"
+    if top := search(r"(?:top|first|which) (\d{1,3})|(\d{1,3}) (?:most|least|\w+est)", text):
+        found["limit"] = max(1, int(top[1] or top[2]))
+    return found

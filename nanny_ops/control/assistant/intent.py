@@ -1,0 +1,104 @@
+"""Match a clause of a question against ``intents.toml``, and find the words that nothing explains."""
+
+import difflib
+import re
+import tomllib
+from dataclasses import dataclass, field
+from functools import cache
+from importlib.resources import files
+from typing import Any
+
+from msgspec import convert
+
+#: A name or word; dots, colons and the like count only inside it.
+WORD = re.compile(r"[\w*]+(?:[-.:/+][\w*]+|-\*)*")
+NEGATION = r"no|not|without|never|lack\w*|missing"
+_ENDING = re.compile(r"(?:s|es|d|ed|ing|ly|er|est)$")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Intent:
+    """An entry of ``intents.toml``; with ``continues`` it only makes sense after a question about updates."""
+
+    all: list[str]
+    unless: str = ""
+    tools: list[str] = field(default_factory=list)
+    arguments: dict[str, Any] = field(default_factory=dict)
+    opposite: str | None = None
+    reply: str = ""
+    weak: bool = False
+    continues: bool = False
+
+
+_TABLE = tomllib.loads(files(__package__).joinpath("intents.toml").read_text())
+INTENTS = convert(_TABLE["intent"], list[Intent])
+_PATTERNS = " ".join([*_TABLE["terms"].values(), *_TABLE["flags"], *(text for item in INTENTS for text in item.all)])
+#: Words that patterns name in full and by their beginning, and those that say nothing about the subject.
+_KEYWORDS = set(re.findall(r"(?<![\\a-z])[a-z]{2,}", _PATTERNS + " " + _PATTERNS.replace("s?", "")))
+_STEMS = tuple(re.findall(r"(?<![\\a-z])([a-z]{4,})(?:\\w|\[)", _PATTERNS))
+_COMMON = set(files(__package__).joinpath("words.txt").read_text().split())
+_SPELLED = sorted(
+    _KEYWORDS - set(_STEMS) | {"updates", "patches", "security", "backups", "reboot", "quorum", "which", "vulnerable"}
+)
+
+
+@cache
+def _compile(pattern: str) -> re.Pattern[str]:
+    expanded = re.sub(r"\{([a-z]+)\}", lambda found: str(_TABLE["terms"][found[1]]), pattern)
+    return re.compile(rf"(?<!\w)(?:{expanded})(?!\w)")
+
+
+def search(pattern: str, text: str) -> re.Match[str] | None:
+    """Find whole words that match a pattern, which may use the table's terms; an empty one matches nothing."""
+    return _compile(pattern).search(text) if pattern else None
+
+
+def match(text: str) -> Intent | None:
+    """Return the first intent of a clause."""
+    return next(
+        (item for item in INTENTS if all(search(part, text) for part in item.all) and not search(item.unless, text)),
+        None,
+    )
+
+
+def arguments(intent: Intent | None, text: str) -> dict[str, Any]:
+    """Return the arguments that the words of a clause and its intent imply."""
+    found = {
+        key: value
+        for pattern, values in _TABLE["flags"].items()
+        if search(pattern, text)
+        for key, value in values.items()
+    }
+    if intent and intent.opposite is not None and bool(search(intent.opposite, text)) != bool(search(NEGATION, text)):
+        found["invert"] = True
+    return found | (intent.arguments if intent else {})
+
+
+def is_word(word: str) -> bool:
+    """Return whether a lower-case word belongs to the vocabulary of questions."""
+    if "-" in word or "/" in word:
+        return word == "i/o" or all(is_word(part) for part in re.split("[-/]", word))
+    stem = _ENDING.sub("", word)
+    listed = any(form in _COMMON or form in _KEYWORDS for form in (word, stem, f"{stem}e"))
+    return listed or (word.isalpha() and (word.startswith(_STEMS) or match(word) is not None))
+
+
+def corrected(word: str) -> str:
+    """Return the keyword of which a word is a misspelling, or the word."""
+    if len(word) < 4 or not word.isalpha():
+        return word
+    similar = difflib.get_close_matches(word, _SPELLED, 3, 0.8)
+    return next(
+        (
+            item
+            for item in similar
+            if sorted(item) == sorted(word)
+            or (
+                len(item) > 4
+                and item[0] == word[0]
+                and abs(len(item) - len(word)) <= 1
+                and difflib.SequenceMatcher(None, item, word).ratio() > 0.85
+            )
+        ),
+        word,
+    )

@@ -1,0 +1,86 @@
+"""All tools by name, for the supervisor, the API and the MCP server."""
+
+from dataclasses import replace
+from datetime import datetime
+from functools import cache
+
+from nanny_ops.control.assistant.fleet_view import FleetView, missing
+from nanny_ops.control.assistant.run_state import Context
+from nanny_ops.control.assistant.tool import Tool
+from nanny_ops.control.assistant.tools import (
+    activity,
+    availability,
+    backups,
+    capacity,
+    cost,
+    inventory,
+    investigation,
+    knowledge,
+    load,
+    logs,
+    nodes,
+    patching,
+    placement,
+    reboot,
+    review,
+    tuning,
+    updates,
+)
+from nanny_ops.control.services import corpus_builtin
+from nanny_ops.control.services.principal import Person
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.store.database import Tx
+from nanny_ops.protocol.assistant import ToolInfo, ToolResult
+
+_MODULES = (
+    review,
+    inventory,
+    updates,
+    backups,
+    availability,
+    nodes,
+    load,
+    capacity,
+    cost,
+    placement,
+    activity,
+    logs,
+    knowledge,
+    tuning,
+    patching,
+    reboot,
+    investigation,
+)
+TOOLS = {tool.name: tool for module in _MODULES for tool in module.TOOLS}
+
+
+def find(name: str) -> Tool:
+    """Return a tool. Raises NotFound."""
+    if name not in TOOLS:
+        raise missing("tool", name, TOOLS)
+    return TOOLS[name]
+
+
+@cache
+def describe() -> list[ToolInfo]:
+    """Return all tools with their schemas."""
+    return [tool.describe() for tool in TOOLS.values()]
+
+
+def call(tx: Tx, person: Person, settings: Settings, now: datetime, name: str, arguments: object) -> ToolResult:
+    """Call a tool; nothing is written. Raises Forbidden, NotFound, ValidationFailed, Conflict."""
+    person.allow("read")
+    tool = find(name)
+    args = tool.parse(arguments)
+    result = tool.run(FleetView(tx, person, settings, now), args)
+    rows, advice = result.rows[: args.limit], result.recommendations[: args.limit]
+    return replace(result, rows=rows, total=len(result.rows), recommendations=advice)
+
+
+async def read(context: Context, name: str, arguments: object) -> ToolResult:
+    """Call a tool in a transaction of its own. Raises as :func:`call`."""
+    if find(name) in knowledge.TOOLS:
+        await corpus_builtin.refresh(context.database, context.person.teams, context.clock())
+    return await context.database.read(
+        lambda tx: call(tx, context.person, context.settings, context.clock(), name, arguments)
+    )

@@ -1,0 +1,181 @@
+"""What has happened in the fleet, and what is planned."""
+
+from collections import Counter
+from datetime import timedelta
+from typing import Any, Literal
+
+from pydantic import Field
+
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.target_filter import Arguments, Filter, Name
+from nanny_ops.control.assistant.tool import Tool, count, minute, some
+from nanny_ops.control.services import change, rollout_view, schedule_view, window
+from nanny_ops.control.store import assistant as store
+from nanny_ops.control.store import event as events
+from nanny_ops.control.store import task as tasks
+from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.rollout import FINAL_STATES
+
+#: The newest rows that a tool looks through.
+SEARCHED = 5000
+
+
+class Since(Filter):
+    """Selects targets, and a period."""
+
+    days: float = Field(default=7, gt=0, le=3650, description="Days to look back")
+
+    def start(self, view: FleetView) -> int:
+        """Return the start of the period in microseconds."""
+        return micros(view.now - timedelta(days=self.days))
+
+    def summarize(self, noun: str, kinds: list[str], *, capped: bool) -> str:
+        """Count what was found in the period by kind."""
+        period = count(round(self.days * 24, 1), "hour") if self.days < 2 else count(round(self.days, 1), "day")
+        counts = some([f"{number} {kind}" for kind, number in Counter(kinds).most_common()])
+        found = (
+            f"{count(len(kinds), noun)} in the last {period}: {counts}."
+            if kinds
+            else f"No {noun} in the last {period}."
+        )
+        return found + (f" Only the fleet's newest {SEARCHED} were searched." if capped else "")
+
+
+class Orders(Since):
+    """Selects patches or reboots."""
+
+    days: float = Field(default=90, gt=0, le=3650, description="Days to look back")
+    order: Literal["patch", "reboot"] = "patch"
+    failed: bool = False
+    invert: bool = Field(default=False, description="List the targets without a successful order instead")
+
+
+class Tasks(Since):
+    """Selects failed tasks."""
+
+    task: Name | None = Field(default=None, description="A type of task, such as vzdump")
+
+
+def patch_history(view: FleetView, args: Orders) -> ToolResult:
+    """List patches or reboots with their outcome, newest first; dry runs are left out."""
+    targets = dict.fromkeys(args.machines(view))
+    found = store.orders_since(view.tx, view.person.teams, args.order, args.start(view), SEARCHED)
+    orders = [
+        (target, row) for row in found if (target := view.of_order(row.agent_id, row.target)) and target in targets
+    ]
+    if args.failed:
+        orders = [(target, row) for target, row in orders if row.outcome and row.outcome not in GOOD]
+    rows = [
+        target.row(
+            ordered=minute(row.created_at / 1e6), outcome=row.outcome or row.status, reason=row.reason, order=row.id
+        )
+        for target, row in orders
+    ]
+    noun = f"{'failed ' * args.failed}{args.order} order"
+    summary = args.summarize(noun, [row["outcome"] for row in rows], capped=len(found) == SEARCHED)
+    subjects = list(dict.fromkeys(target for target, _ in orders))
+    if args.invert:
+        done = {target for target, row in orders if row.outcome in GOOD}
+        subjects = [target for target in targets if target not in done]
+        rows = [target.row(status=target.status) for target in subjects]
+        summary = f"{len(subjects)} of {count(len(targets), 'target')} had no successful {noun}. {summary}"
+    return ToolResult(summary=summary, rows=rows, subjects=[target.ref for target in subjects], sources=["/api/orders"])
+
+
+def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:
+    """List tasks of Proxmox VE that failed, such as backups and migrations."""
+    places = {(target.scope, str(target.vmid or target.node)) for target in args.machines(view)}
+    found, _ = tasks.page(view.tx, view.person.teams, SEARCHED, 0, tasks.TaskFilter(kind=args.task or ""))
+    start = args.start(view)
+    found = [task for task in found if (task.ended_at or task.started_at or 0) >= start]
+    rows: list[dict[str, Any]] = [
+        {
+            "started": minute((task.started_at or 0) / 1e6),
+            "node": task.node,
+            "task": task.kind,
+            "object": task.about,
+            "error": task.status,
+        }
+        for task in found
+        if places & {(task.scope, task.about), (task.scope, task.node)}
+    ]
+    noun = f"failed {args.task} task" if args.task else "failed task"
+    summary = args.summarize(noun, [row["task"] for row in rows], capped=len(found) == SEARCHED)
+    return ToolResult(summary=summary, rows=rows, figures={"matching": len(rows)}, sources=["/api/proxmox/tasks"])
+
+
+def recent_events(view: FleetView, args: Since) -> ToolResult:
+    """List what has changed: guests started, stopped, moved or resized, nodes offline, orders ended."""
+    targets, start = args.machines(view), args.start(view)
+    places = {(target.cluster or target.node, target.key) for target in targets}
+    everything = len(targets) == len(Filter().matching(view))
+    subjects = [change.subject(team) for team in view.person.teams]
+    found, _ = events.page(
+        view.tx, subjects, SEARCHED, 0, about=targets[0].key if len(targets) == 1 and not everything else ""
+    )
+    found, rows = [event for event in found if event.at >= start], []
+    for event in found:
+        record = event.payload["record"]
+        place, detail = (
+            (record.get("cluster_name") or record.get("node"), record.get("object")),
+            record.get("detail", {}),
+        )
+        if detail.get("mode") != "dry-run" and (everything or place in places):
+            told = ", ".join(f"{key} {detail[key]}" for key in ("from", "to", "outcome", "reason") if detail.get(key))
+            rows.append(
+                {
+                    "at": minute(event.at / 1e6),
+                    "event": event.kind,
+                    "name": record.get("name") or place[1],
+                    "detail": told,
+                }
+            )
+    summary = args.summarize("event", [str(row["event"]) for row in rows], capped=len(found) == SEARCHED)
+    return ToolResult(summary=summary, rows=rows, sources=["/api/proxmox/events"])
+
+
+def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
+    """List schedules, maintenance windows and the latest rollouts."""
+    windows, window_count = window.page(view.tx, view.person, args.limit, 0, "", view.now)
+    schedules, schedule_count = schedule_view.page(view.tx, view.person, args.limit, 0, "", view.now)
+    rollouts, _ = rollout_view.page(view.tx, view.person, args.limit, 0)
+    rows: list[dict[str, Any]] = [
+        {
+            "type": "rollout",
+            "name": item.name or item.id,
+            "state": item.state,
+            "start": item.started_at,
+            "targets": some([f"{number} {state}" for state, number in item.counts.items()]),
+            "reason": item.reason,
+        }
+        for position, item in enumerate(rollouts)
+        if position == 0 or item.state not in FINAL_STATES
+    ]
+    rows += [
+        {"type": "schedule", "name": item.name, "state": item.state, "start": item.next and item.next.start}
+        for item in schedules
+    ]
+    rows += [
+        {
+            "type": "window",
+            "name": item.name,
+            "state": "open" if item.current else "closed",
+            "start": item.next and item.next.start,
+        }
+        for item in windows
+    ]
+    summary = f"{count(schedule_count, 'schedule')} and {count(window_count, 'maintenance window')}."
+    if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
+        summary += f" The next window to open is {min(starts)[1]}, at {min(starts)[0]}."
+    summary += f" The latest rollout is {rollouts[0].state}." if rollouts else " There is no rollout."
+    return ToolResult(summary=summary, rows=rows, sources=["/api/schedules", "/api/windows", "/api/rollouts"])
+
+
+TOOLS = (
+    Tool(patch_history, "patching"),
+    Tool(failed_tasks, "availability"),
+    Tool(recent_events, "reporting"),
+    Tool(schedule_overview, "patching"),
+)

@@ -1,0 +1,161 @@
+"""Start an investigation, follow it, tell it something, and stop it."""
+
+from dataclasses import replace
+from typing import Annotated, Any
+
+from msgspec import convert
+from pydantic import Field
+
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.target_filter import Filter, Name
+from nanny_ops.control.assistant.tool import Tool, count, some
+from nanny_ops.control.llm.placeholder import mask_text
+from nanny_ops.control.services import investigation, order, transcript
+from nanny_ops.control.store import assistant as store
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
+from nanny_ops.protocol.investigation import LONGEST_ISSUE, SHORTEST_ISSUE, InvestigationRequest
+from nanny_ops.protocol.operation import ENDED
+from nanny_ops.protocol.package_list import plain
+
+Text = Annotated[str, Field(min_length=1, max_length=LONGEST_ISSUE)]
+#: The newest investigations that are searched for one of a target.
+SEARCHED = 1000
+
+
+class Problem(Filter):
+    """Names one host or guest, and its problem."""
+
+    issue: Text
+
+
+class Which(Filter):
+    """Names an investigation; by default the newest of the selected targets."""
+
+    investigation_id: Name | None = None
+
+
+class Note(Which):
+    """Names an investigation, and what it should know."""
+
+    text: Text
+
+
+def start_investigation(view: FleetView, args: Problem) -> ToolResult:
+    """Propose to find the cause of a problem with read-only commands on one host or guest."""
+    target, *others = args.machines(view)
+    if others:
+        raise ValidationFailed("Which host or guest should I investigate?", field="targets")
+    if target.agent is None:
+        raise Conflict(f"No agent runs on {target.node}; enrol one there to investigate {target.ref}.")
+    # Only its node can tell why a guest does not run.
+    on_node = bool(target.vmid) and not target.is_up
+    issue = f"Guest {target.vmid}: {args.issue}" if on_node else args.issue
+    arguments = {
+        "agent_id": target.agent.id,
+        "vmid": "" if on_node else target.vmid or "",
+        "issue": issue[:LONGEST_ISSUE].ljust(SHORTEST_ISSUE),
+    }
+    preview = f"Investigate {target.node if on_node else target.ref} with read-only commands"
+    return replace(
+        _proposal("start_investigation", target.ref, target.team_id, preview, arguments), subjects=[target.ref]
+    )
+
+
+def investigation_status(view: FleetView, args: Which) -> ToolResult:
+    """Show how far an investigation is, or its diagnosis and plan."""
+    found = _find(view, args)
+    target, diagnosis = view.of_order(found.agent_id, found.target), investigation.diagnosis_of(found)
+    name = f"The investigation of {target.ref if target else found.target}"
+    rows: list[dict[str, Any]] = []
+    if diagnosis:
+        summary = (
+            f"{name} has ended ({diagnosis.confidence.lower()} confidence). {diagnosis.root_cause} {diagnosis.partial}"
+        )
+        summary = f"{summary.strip()}\n\n{diagnosis.resolution_plan}"
+    elif found.status in ENDED:
+        summary = f"{name} has ended as {found.status}. {found.reason}"
+    else:
+        steps = transcript.load(view.tx, found).steps
+        rows = [{"step": step.number, "checks": step.requested.reasoning, "done": bool(step.results)} for step in steps]
+        state = f"is running, {count(len(steps), 'step')} so far" if steps else "waits for its agent"
+        summary = f"{name} {state}. Ask what it has found, or tell it what you know."
+    figures = {"investigation_id": found.id, "status": found.status}
+    subjects, sources = [target.ref] if target else [], [f"/api/investigations/{found.id}"]
+    return ToolResult(summary=summary.strip(), rows=rows, figures=figures, subjects=subjects, sources=sources)
+
+
+def tell_investigation(view: FleetView, args: Note) -> ToolResult:
+    """Propose to give a running investigation a hint, which its next steps take into account."""
+    found = _require_open(_find(view, args))
+    return _proposal(
+        "tell_investigation", found.id, found.team_id, f"Tell {found.id}: {args.text}", {"text": args.text}
+    )
+
+
+def stop_investigation(view: FleetView, args: Which) -> ToolResult:
+    """Propose to cancel a running investigation."""
+    found = _require_open(_find(view, args))
+    return _proposal("stop_investigation", found.id, found.team_id, f"Cancel {found.id}", {})
+
+
+def _find(view: FleetView, args: Which) -> Operation:
+    if args.investigation_id:
+        return investigation.get(view.tx, view.person, args.investigation_id)
+    targets = set(args.machines(view))
+    for row in store.orders_since(view.tx, view.person.teams, "investigation", 0, SEARCHED):
+        if view.of_order(row.agent_id, row.target) in targets:
+            return investigation.get(view.tx, view.person, row.id)
+    raise NotFound(f"There is no investigation of {some(args.targets) or 'a host or guest'}; say 'investigate NAME'.")
+
+
+def _require_open(found: Operation) -> Operation:
+    if found.status in ENDED:
+        raise Conflict(
+            "The investigation has ended. Ask what it has found, or say 'investigate it again' with the hint."
+        )
+    return found
+
+
+def _proposal(tool: str, target: str, team_id: str, preview: str, arguments: dict[str, Any]) -> ToolResult:
+    action = Action(
+        kind="investigation",
+        target=target,
+        preview=preview,
+        requires_approval=True,
+        team_id=team_id,
+        tool=tool,
+        arguments=arguments,
+    )
+    return ToolResult(
+        summary="An investigation changes nothing on its target.", actions=[action], sources=["/api/investigations"]
+    )
+
+
+def _start(view: FleetView, action: Action, key: str) -> ActionOutcome:
+    request = investigation.KIND.apply_settings(convert(action.arguments, InvestigationRequest), view.settings)
+    placed, _ = order.place(view.tx, view.person, "investigation", request, key, view.now)
+    return ActionOutcome(step_id=action.step_id, status="done", message=f"Started {placed.id}.", ids=[placed.id])
+
+
+def _tell(view: FleetView, action: Action, _key: str) -> ActionOutcome:
+    found = _require_open(investigation.get(view.tx, view.person, action.target))
+    text = mask_text(plain(" ".join(action.arguments["text"].split())))
+    transcript.add_note(view.tx, transcript.load(view.tx, found), text, view.person.id, view.now)
+    return ActionOutcome(step_id=action.step_id, status="done", message="I have passed that on.", ids=[found.id])
+
+
+def _stop(view: FleetView, action: Action, _key: str) -> ActionOutcome:
+    order.cancel(view.tx, view.person, action.target, view.now, "investigation")
+    return ActionOutcome(
+        step_id=action.step_id, status="done", message=f"Cancelled {action.target}.", ids=[action.target]
+    )
+
+
+TOOLS = (
+    Tool(investigation_status, "performance_incident"),
+    Tool(start_investigation, "performance_incident", "high", "actions", _start),
+    Tool(tell_investigation, "performance_incident", "low", "actions", _tell),
+    Tool(stop_investigation, "performance_incident", "low", "actions", _stop),
+)

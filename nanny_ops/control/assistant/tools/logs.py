@@ -1,0 +1,94 @@
+"""Group the lines of a log by their template."""
+
+import json
+import re
+from typing import Any
+
+from pydantic import Field
+
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.target_filter import Arguments, Name
+from nanny_ops.control.assistant.tool import Tool, count, insufficient
+from nanny_ops.control.llm.placeholder import mask_text
+from nanny_ops.control.services import order
+from nanny_ops.control.store.output import Outputs
+from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.package_list import plain
+
+#: Characters of a log, and of a line that count for its template.
+MAX_TEXT, MAX_LINE = 1_000_000, 500
+_TIME = re.compile(
+    r"\[?(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]*(?:Z|[+-]\d\d:?\d\d)?|[A-Z][a-z]{2} +\d+ \d\d:\d\d:\d\d)\]? *"
+)
+_VARIABLE = re.compile(
+    r"(?P<ID>\b(?:[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|0x[\da-f]+|(?:[\da-f]{2}:){5}[\da-f]{2}|(?=\d*[a-f])[\da-f]{8,})\b)"
+    r"|(?P<IP>\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[\da-f]{4}(?::[\da-f]{0,4}){2,7})|(?P<N>\d+(?:\.\d+)*)",
+    re.IGNORECASE,
+)
+_SEVERITIES = {
+    "critical": re.compile(r"\b(?:crit|fatal|panic|emerg|out of memory|oom)", re.IGNORECASE),
+    "error": re.compile(r"\b(?:err\b|error|fail|denied|refused|segfault|timed out)|^E:", re.IGNORECASE),
+    "warning": re.compile(r"\bwarn|^W:", re.IGNORECASE),
+    "info": re.compile(""),
+}
+
+
+class Log(Arguments):
+    """A log as text, or the order whose output it is."""
+
+    text: str = Field(default="", max_length=MAX_TEXT, description="Plain lines or JSON lines")
+    order_id: Name | None = None
+
+
+def log_analyzer(view: FleetView, args: Log) -> ToolResult:
+    """Group log lines by template, with severity, count, and first and last time."""
+    text = _output(view, args.order_id) if args.order_id else args.text
+    groups: dict[str, dict[str, Any]] = {}
+    for line in filter(None, map(str.strip, text.removeprefix("\ufeff").splitlines())):
+        at, level, message = _fields(line)
+        template = plain(
+            " ".join(_VARIABLE.sub(lambda found: f"{{{found.lastgroup}}}", mask_text(message[:MAX_LINE])).split())
+        )
+        severity = next(name for name, pattern in _SEVERITIES.items() if pattern.search(level or template))
+        group = groups.setdefault(template, {"template": template, "severity": severity, "count": 0, "first_seen": at})
+        group["severity"] = min(group["severity"], severity, key=list(_SEVERITIES).index)
+        group |= {"count": group["count"] + 1, "last_seen": at}
+    if not groups:
+        return insufficient("no log lines. Paste them below the question, name an order, or say 'investigate NAME'.")
+    rows = sorted(groups.values(), key=lambda row: (list(_SEVERITIES).index(row["severity"]), -row["count"]))
+    lines = sum(row["count"] for row in rows)
+    errors = sum(row["count"] for row in rows if row["severity"] in {"critical", "error"})
+    return ToolResult(
+        summary=f"{count(lines, 'line')} in {count(len(rows), 'template')}, with {count(errors, 'error')}.",
+        figures={"lines": lines, "templates": len(rows), "errors": errors},
+        rows=rows,
+        sources=[f"/api/orders/{args.order_id}"] if args.order_id else [],
+    )
+
+
+def _fields(line: str) -> tuple[str | None, str, str]:
+    """Return the time, the level if the line has a field for it, and the message."""
+    try:
+        record = json.loads(line) if line.startswith("{") else {}
+    except (ValueError, RecursionError):
+        record = {}
+    message = next((record[key] for key in ("message", "msg", "MESSAGE", "event") if key in record), None)
+    if isinstance(message, str):
+        return plain(str(record.get("timestamp", ""))[:64]) or None, str(record.get("level", "")), message
+    found = _TIME.match(line)
+    return (found[1], "", line[found.end() :]) if found else (None, "", line)
+
+
+def _output(view: FleetView, order_id: str) -> str:
+    """Return the end of an order's outputs."""
+    found, parts = order.get(view.tx, view.person, order_id, "patch"), []
+    outputs, receipt = Outputs(view.settings.data_dir), (found.result or {}).get("receipt")
+    for stream, size in outputs.sizes(found.id, receipt).items():
+        if file := outputs.open(found.id, receipt, stream):
+            with file:
+                file.seek(max(0, size - MAX_TEXT // 2))
+                parts.append(file.read(MAX_TEXT // 2).decode(errors="replace"))
+    return "\n".join(parts)
+
+
+TOOLS = (Tool(log_analyzer, "performance_incident"),)

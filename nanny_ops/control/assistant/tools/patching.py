@@ -1,0 +1,312 @@
+"""Plan patches as rollouts, and start or schedule the approved ones."""
+
+import glob
+import hashlib
+import math
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, fields, replace
+from datetime import UTC, datetime, tzinfo
+from typing import Any
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from msgspec import convert, to_builtins
+from pydantic import Field
+
+from nanny_ops.control.assistant import start_time
+from nanny_ops.control.assistant.fleet_view import FleetView, Target
+from nanny_ops.control.assistant.price_list import PriceList
+from nanny_ops.control.assistant.target_filter import Filter, Name, Names
+from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, listed, refs, some
+from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
+from nanny_ops.control.services import patch_batch, rollout, rollout_plan, schedule, window
+from nanny_ops.control.store.rollout import Progress
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import BatchRequest, Select
+from nanny_ops.protocol.rollout import PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.window import WindowRequest
+
+#: Names of targets and packages in the text of an action; its arguments have all.
+PREVIEWED = 20
+
+
+class Patch(Filter):
+    """Selects targets, updates and a time."""
+
+    packages: Names = Field(default=[], description="Only this software, such as openssl")
+    security_only: bool = False
+    reboot: bool = Field(default=False, description="Reboot where the update requires it")
+    when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
+    window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
+
+
+@dataclass
+class _Proposal:
+    """One plan for each cluster's guests and each team's hosts, with their targets."""
+
+    plans: list[tuple[RolloutPlan, list[Target]]] = field(default_factory=list)
+    unscanned: list[Target] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
+    start: datetime | None = None
+    when: str = "now"
+
+
+def patch_estimate(view: FleetView, args: Patch) -> ToolResult:
+    """Estimate what patching would cost: time, updates, reboots, snapshots and money."""
+    return _estimate(view, _propose(view, args))
+
+
+def patch_targets(view: FleetView, args: Patch) -> ToolResult:
+    """Propose to install pending updates, now or at a time; an operator must approve it."""
+    proposal = _propose(view, args)
+    actions = [action for plan, targets in proposal.plans for action in _steps(plan, targets, proposal)]
+    return replace(_estimate(view, proposal), actions=[*actions, *_scans(proposal.unscanned)])
+
+
+def scan_targets(view: FleetView, args: Filter) -> ToolResult:
+    """Propose a dry run, which refreshes what is known about pending updates; an operator must approve it."""
+    chosen = args.machines(view)
+    targets = [target for target in chosen if target.is_up and target.agent]
+    summary = f"A dry run would list the updates of {listed(targets)}." if targets else "No dry run is possible."
+    if others := [target for target in chosen if not (target.is_up and target.agent)]:
+        summary += f" Not running or without an agent: {listed(others)}."
+    return ToolResult(summary=summary, subjects=refs(targets), actions=list(_scans(targets)), sources=[UPKEEP])
+
+
+def _propose(view: FleetView, args: Patch) -> _Proposal:
+    pending = packages_of(view, args.machines(view), args.packages)
+    proposal, due = _Proposal(), []
+    if args.window:
+        proposal.when = f"in the window {window.visible(view.tx, view.person, args.window).name}"
+    elif args.when.lower() != "now":
+        proposal.start = start = start_time.parse(args.when, view.now, _zone(view, list(pending)))
+        end = (start.astimezone(UTC) + start_time.DURATION).astimezone(start.tzinfo)
+        proposal.when = f"from {start:%a %Y-%m-%d %H:%M} to {end:%H:%M} {start.tzinfo}"
+    for target, packages in pending.items():
+        scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
+        if not (target.is_up and target.agent):
+            why = "no agent on its node" if target.is_up else target.status
+            proposal.left_out += [f"{target.ref} ({why})"] if wanted or not scanned else []
+        elif not scanned:
+            proposal.unscanned.append(target)
+        elif wanted:
+            due.append(target)
+    for targets in _groups(due):
+        only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
+        _add_plan(view, proposal, _request(targets, only, args), targets)
+    return proposal
+
+
+def _request(targets: Sequence[Target], only: list[str], args: Patch) -> RolloutRequest:
+    # Proxmox VE supports only full upgrades of its nodes.
+    whole = any(target.is_node for target in targets) and not (only or args.security_only)
+    policy = PatchTerms(
+        mode="apply",
+        only=only,
+        security_only=args.security_only,
+        dist_upgrade=whole,
+        protect="prefer-snapshot" if targets[0].vmid else "none",
+    )
+    return RolloutRequest(
+        policy=policy,
+        reboot="if-required" if args.reboot else "never",
+        select=_select(targets),
+        window=args.window or "",
+        team_id=targets[0].team_id,
+    )
+
+
+def _add_plan(view: FleetView, proposal: _Proposal, request: RolloutRequest, targets: list[Target]) -> None:
+    try:
+        made = rollout_plan.make(view.tx, request.team_id, request, view.now)
+    except ValidationFailed as error:
+        proposal.left_out.append(f"{listed(targets)} ({error.message.rpartition('left out: ')[2].rstrip('.')})")
+        return
+    if made.skipped:  # what is refused today must not be patched later without having been shown
+        proposal.left_out += [f"{item.name} ({item.reason.rstrip('.')})" for item in made.skipped]
+        skipped = {(item.target, item.node) for item in made.skipped}
+        targets = [target for target in targets if (target.order_target, target.node) not in skipped]
+        made = rollout_plan.make(view.tx, request.team_id, replace(request, select=_select(targets)), view.now)
+    progress = Progress("", request.team_id, "", "", "", "waiting")
+    proposal.plans.append((rollout_plan.to_response(view.tx, progress, made, view.now), targets))
+
+
+def _groups(targets: Sequence[Target]) -> Iterator[list[Target]]:
+    """Yield groups that one selection can name exactly: VMIDs are unique only within a cluster."""
+    groups: dict[tuple[str, str | bool], list[Target]] = defaultdict(list)
+    for target in targets:
+        groups[target.team_id, target.scope if target.vmid else target.is_node].append(target)
+    for group in groups.values():
+        yield from (group[start : start + patch_batch.MOST] for start in range(0, len(group), patch_batch.MOST))
+
+
+def _select(targets: Sequence[Target]) -> Select:
+    agents, first = sorted({target.agent.id for target in targets if target.agent}), targets[0]
+    if first.vmid is None:
+        return Select(kinds=["host"], agents=agents)
+    # The names exclude a new guest that gets one of the VMIDs before the start.
+    names, vmids = sorted({glob.escape(item.name) for item in targets}), [item.vmid or 0 for item in targets]
+    select = Select(kinds=["lxc", "qemu"], vmids=vmids, names=names)
+    return replace(select, clusters=[first.scope]) if first.cluster else replace(select, agents=agents)
+
+
+def _zone(view: FleetView, targets: Sequence[Target]) -> tzinfo:
+    """Return the time zone of most of the targets' nodes."""
+    nodes = [view.nodes.get((target.scope, target.node)) for target in targets]
+    zones = Counter(node.body["timezone"] for node in nodes if node and node.body.get("timezone"))
+    try:
+        return ZoneInfo(zones.most_common(1)[0][0]) if zones else UTC
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        return UTC
+
+
+def _planned(plan: RolloutPlan) -> list[PlannedTarget]:
+    return [target for ring in plan.rings for target in ring.targets]
+
+
+def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
+    unscanned = f"{listed(proposal.unscanned)} must have a dry run first."
+    if proposal.plans:
+        result = extend(_effort(view, proposal), unscanned if proposal.unscanned else "")
+    elif proposal.unscanned:
+        result = insufficient(unscanned, UPKEEP)
+    else:
+        summary = "Nothing can be patched." if proposal.left_out else "Nothing to patch: no such update is pending."
+        result = ToolResult(summary=summary, sources=[UPKEEP])
+    result = replace(result, subjects=[*result.subjects, *refs(proposal.unscanned)])
+    return extend(result, f"Left out: {some(proposal.left_out)}." if proposal.left_out else "")
+
+
+def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
+    planned = [item for plan, _ in proposal.plans for item in _planned(plan)]
+    targets = [target for _, group in proposal.plans for target in group]
+    figures: dict[str, Any] = {
+        "minutes": math.ceil(max(plan.estimate_seconds for plan, _ in proposal.plans) / 60),
+        "updates": sum(len(item.packages or []) for item in planned),
+        "snapshots": sum(item.protection == "snapshot" for item in planned),
+        "reboots": sum(item.reboot != "no" for item in planned),
+    }
+    basis = (
+        "from earlier patches" if all(item.estimate_source == "history" for item in planned) else "a default estimate"
+    )
+    reboots = f"up to {count(figures['reboots'], 'reboot')}" if figures["reboots"] else "no reboot"
+    summary = (
+        f"Patching {listed(targets)} {proposal.when} takes about {count(figures['minutes'], 'minute')} ({basis}): "
+        f"{count(figures['updates'], 'update')}, {count(figures['snapshots'], 'snapshot')}, {reboots}."
+    )
+    prices = PriceList(view)
+    rates = [prices.compute(item, item.cores, item.memory) if item.vmid else prices.node(item) for item in targets]
+    if None not in rates:
+        figures["cost"] = round(sum(filter(None, rates)) * figures["minutes"] / 60, 4)
+        summary += f" At catalog prices that time costs {figures['cost']:g} {prices.currency}."
+    if proposal.start and figures["minutes"] * 60 > start_time.DURATION.total_seconds():
+        summary += " That does not fit into this time; select fewer targets, or name a maintenance window."
+    rows = [
+        {
+            "name": item.name,
+            "updates": len(item.packages or []),
+            "seconds": item.estimate_seconds,
+            "protection": item.protection,
+            "warning": f"{item.protection_gap} {item.warning}".strip(),
+        }
+        for item in planned
+    ]
+    return ToolResult(
+        summary=summary, figures=figures, rows=rows, subjects=refs(targets), sources=["/api/rollouts/plan"]
+    )
+
+
+def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Iterator[Action]:
+    request, names = replace(plan.request, plan_hash=plan.hash), some(refs(targets), PREVIEWED)
+    oldest = min(item.dry_run_at or "" for item in _planned(plan))[:16].replace("T", " ")
+    dry_run = Action(
+        step_id=plan.hash, kind="patch_dry_run", target=listed(targets), preview=f"Dry run: done, {oldest} UTC or later"
+    )
+    what = (
+        some(request.policy.only, PREVIEWED) or f"all packages with {'security ' * request.policy.security_only}updates"
+    )
+    yield dry_run
+    yield Action(
+        kind="patch_apply",
+        target=dry_run.target,
+        preview=f"Upgrade {what} on {names} {proposal.when}"
+        + (", rebooting where required" * (request.reboot != "never")),
+        risk="medium" if targets[0].vmid and request.reboot == "never" else "high",
+        requires_approval=True,
+        rollback="A guest whose patch fails returns to its snapshot, if it has one." if targets[0].vmid else "None.",
+        success_metric="Each patch ends as ok or nothing_to_do; the first failure halts the rollout.",
+        depends_on=[dry_run.step_id],
+        team_id=request.team_id,
+        tool="patch_targets",
+        arguments={"request": to_builtins(request), "start": proposal.start and proposal.start.isoformat()},
+    )
+
+
+def _scans(targets: Sequence[Target]) -> Iterator[Action]:
+    for group in _groups(targets):
+        yield Action(
+            kind="patch_dry_run",
+            target=listed(group),
+            preview=f"Dry run on {some(refs(group), PREVIEWED)} now; it installs nothing",
+            requires_approval=True,
+            success_metric="The pending updates of each target are known.",
+            team_id=group[0].team_id,
+            tool="scan_targets",
+            arguments={"select": to_builtins(_select(group))},
+        )
+
+
+def _start_scan(view: FleetView, action: Action, key: str) -> ActionOutcome:
+    select = convert(action.arguments["select"], Select)
+    request = BatchRequest(order=PatchTerms(mode="dry-run"), select=select, team_id=action.team_id)
+    batch = patch_batch.place(view.tx, patch_batch.plan(view.tx, view.person, request, key, view.now), view.now).batch
+    message = f"Started {count(batch.placed, 'dry run')} as {batch.id}; ask again when they have ended."
+    if skipped := [f"{item['name']} ({item['reason'].rstrip('.')})" for item in batch.skipped]:
+        message += f" Left out: {some(skipped)}."
+    return ActionOutcome(
+        step_id=action.step_id, status="done" if batch.placed else "failed", message=message, ids=[batch.id]
+    )
+
+
+def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
+    name = f"assistant-{hashlib.sha256(key.encode()).hexdigest()[:10]}"
+    request = replace(convert(action.arguments["request"], RolloutRequest), name=name)
+    start = datetime.fromisoformat(action.arguments["start"]) if action.arguments["start"] else None
+    if start and start + start_time.DURATION <= view.now:
+        raise Conflict("The time of this plan has passed; ask again for a new one.")
+    try:
+        prepared = rollout.prepare(view.tx, view.person, request, view.now)
+    except (Conflict, ValidationFailed):
+        raise Conflict("Targets or updates have changed since this plan was made; ask again for a new one.") from None
+    if start and start > view.now:
+        made = _schedule(view, request, start)
+        message = f"Scheduled for {start:%a %Y-%m-%d %H:%M %Z}. See 'nanny-ops schedule show {name}'."
+    else:
+        if start:
+            until = (start + start_time.DURATION).isoformat()
+            prepared = rollout.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
+        made = rollout.create(view.tx, prepared, view.now).id
+        message = f"Created the rollout. See 'nanny-ops rollout show {made}'."
+    return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[made])
+
+
+def _schedule(view: FleetView, request: RolloutRequest, start: datetime) -> str:
+    common: dict[str, Any] = {
+        "name": request.name,
+        "team_id": request.team_id,
+        "description": "Approved in a conversation.",
+    }
+    once = WindowRequest(at=start.isoformat(), duration_seconds=int(start_time.DURATION.total_seconds()), **common)
+    opening = window.create(view.tx, view.person, once, view.now)
+    terms = {term.name: getattr(request, term.name) for term in fields(RolloutTerms)}
+    return schedule.create(view.tx, view.person, ScheduleRequest(window=opening.id, **terms, **common), view.now).id
+
+
+TOOLS = (
+    Tool(patch_estimate, "patching", "medium", "optimization"),
+    Tool(patch_targets, "patching", "high", "actions", _start_patch),
+    Tool(scan_targets, "patching", "high", "actions", _start_scan),
+)

@@ -1,0 +1,192 @@
+"""Pending updates, versions of packages, reboots and the end of support."""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from typing import Any, NamedTuple
+
+from pydantic import Field
+
+from nanny_ops.control.assistant.fleet_view import FleetView, Target
+from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
+from nanny_ops.control.assistant.tool import (
+    UPKEEP,
+    Tool,
+    Verdict,
+    count,
+    extend,
+    insufficient,
+    minute,
+    refs,
+    some,
+    tally,
+)
+from nanny_ops.control.services import end_of_life as support
+from nanny_ops.control.store import assistant as store
+from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.patch_report import System
+
+_KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
+#: The packages of software whose name they do not all contain.
+FAMILIES = {
+    "openssl": ("libssl*", "libcrypto[0-9]*"),
+    "ssh": ("openssh*",),
+    "sshd": ("openssh*",),
+    "glibc": ("libc6*", "libc-bin"),
+    "kernel": _KERNEL,
+    "xz": ("liblzma*",),
+    "apache": ("httpd*",),
+    "postgres": ("postgresql*", "libpq*"),
+    "docker": ("containerd*", "runc"),
+    "java": ("openjdk*",),
+}
+NO_SCAN = "no current dry run"
+
+
+class Package(NamedTuple):
+    """A package on a target."""
+
+    name: str
+    installed: str
+    candidate: str
+    security: bool | None
+
+
+class UpdateCheck(Check):
+    """Selects targets, and optionally packages."""
+
+    packages: Names = Field(default=[], description="Software such as openssl, which includes its libraries")
+
+
+class PackageSearch(Filter):
+    """Selects targets and packages."""
+
+    packages: Names = Field(min_length=1)
+
+
+def expand(view: FleetView, software: Collection[str]) -> set[str]:
+    """Return the reported packages that belong to some software."""
+    patterns = [
+        pattern
+        for name in map(str.lower, software)
+        for pattern in (name, f"{name}[-0-9.:]*", f"lib{name}", f"lib{name}[-0-9]*", *FAMILIES.get(name, ()))
+    ]
+    return {name for name in view.package_names if any(fnmatchcase(name.lower(), pattern) for pattern in patterns)}
+
+
+def packages_of(
+    view: FleetView, targets: Sequence[Target], software: Collection[str], *, pending: bool = True
+) -> dict[Target, list[Package]]:
+    """Return each target's packages of some software, or of any."""
+    names, wanted = expand(view, software) if software else None, {target.order_target for target in targets}
+    by_order: dict[tuple[str, str], list[Package]] = defaultdict(list)
+    for row in store.package_rows(view.tx, view.person.teams, wanted, names, pending=pending):
+        if names is None or row[2] in names:
+            by_order[row[0], row[1]].append(Package._make(row[2:]))
+    found = {view.of_order(*key): packages for key, packages in by_order.items()}
+    return {target: sorted(found.get(target, [])) for target in targets}
+
+
+def is_scanned(view: FleetView, target: Target) -> bool:
+    """Return whether a recent dry run tells what is pending on a target."""
+    return target in view.upkeep and view.upkeep[target].state != "unknown"
+
+
+def pending_updates(view: FleetView, args: UpdateCheck) -> ToolResult:
+    """List hosts and guests with pending updates, as their last dry run found them."""
+    return _updates(view, args, security=False)
+
+
+def security_updates(view: FleetView, args: UpdateCheck) -> ToolResult:
+    """List hosts and guests with pending security updates, or with any pending update of the named software."""
+    return _updates(view, args, security=not args.packages)
+
+
+def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
+    """Show the installed versions of packages that a dry run or patch has reported."""
+    found = packages_of(view, args.machines(view), args.packages, pending=False)
+    rows = [target.row(**_package_row(package)) for target, packages in found.items() for package in packages]
+    limits = "A package is known only where it has had an update."
+    if not rows:
+        return insufficient(f"no dry run or patch has reported {some(args.packages)}. {limits}", "/api/packages")
+    versions = Counter(f"{row['package']} {row['installed']}" for row in rows)
+    named = [f"{version} on {count(number, 'target')}" for version, number in versions.most_common()]
+    subjects = refs([target for target, packages in found.items() if packages])
+    summary = f"Installed: {some(named)}. {limits}"
+    return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/packages"])
+
+
+def reboot_required(view: FleetView, args: Check) -> ToolResult:
+    """List hosts and guests that need a reboot to finish an update."""
+    verdicts: list[Verdict] = []
+    for target in args.machines(view):
+        report = view.upkeep[target].kept.body if target in view.upkeep else {}
+        needed = report.get("reboot_required")
+        values = {"reason": some(report.get("reboot_why", [])), "services_to_restart": some(report.get("services", []))}
+        verdicts.append((target, needed if needed or is_scanned(view, target) else None, values))
+    return tally(verdicts, args, "need a reboot", "need no reboot", "no current dry run tells", UPKEEP)
+
+
+def end_of_life(view: FleetView, args: Check) -> ToolResult:
+    """List hosts and guests whose operating system gets no security fixes any more, or soon will not."""
+    verdicts: list[Verdict] = []
+    for target in args.machines(view):
+        system = view.upkeep[target].kept.body.get("system") if target in view.upkeep else None
+        end = support.judge(System(**system) if system else None, view.now.date())
+        values = {"system": system_of(view, target), "support": end.state, "until": end.day}
+        verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))
+    yes, no = "run a release at or near its end of life", "run a supported release"
+    return tally(verdicts, args, yes, no, "the release is not known", UPKEEP)
+
+
+def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResult:
+    found = packages_of(view, args.machines(view), args.packages)
+    unmarked = {target for target, packages in found.items() if any(item.security is None for item in packages)}
+    if security:
+        found = {target: [item for item in packages if item.security] for target, packages in found.items()}
+    verdicts: list[Verdict] = []
+    for target, packages in sorted(found.items(), key=lambda pair: -len(pair[1])):
+        known = packages or (is_scanned(view, target) and not (security and target in unmarked))
+        verdicts.append((target, bool(packages) if known else None, _target_row(view, target, packages, args)))
+    what = f"pending {'security ' if security else ''}updates" + (f" of {some(args.packages)}" if args.packages else "")
+    why = NO_SCAN + (", or the distribution does not mark security updates" if security and unmarked else "")
+    result = tally(verdicts, args, f"have {what}", f"have no {what}", why, UPKEEP)
+    total = sum(map(len, found.values()))
+    if args.packages and not expand(view, args.packages) and result.status == "ok":
+        return extend(result, "No dry run has listed such a package; a fix that is newer than the dry runs is unknown.")
+    if args.invert or not total:
+        return result
+    if len(found) == 1:
+        result = replace(result, rows=[_package_row(package) for packages in found.values() for package in packages])
+    return extend(result, f"{count(total, 'update')} in all.", updates=total)
+
+
+def _target_row(view: FleetView, target: Target, packages: Sequence[Package], args: UpdateCheck) -> dict[str, Any]:
+    looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
+    names = [f"{item.name} {item.installed} -> {item.candidate}" if args.packages else item.name for item in packages]
+    return {
+        "updates": len(packages),
+        "security": sum(bool(package.security) for package in packages),
+        "packages": some(names, 3),
+        "dry_run": minute((looked_at or 0) / 1e6),
+    }
+
+
+def _package_row(package: Package) -> dict[str, Any]:
+    available = package.candidate if package.candidate != package.installed else None
+    return {
+        "package": package.name,
+        "installed": package.installed,
+        "available": available,
+        "security": package.security,
+    }
+
+
+TOOLS = (
+    Tool(pending_updates, "patching"),
+    Tool(security_updates, "security"),
+    Tool(package_search, "patching"),
+    Tool(reboot_required, "patching"),
+    Tool(end_of_life, "security"),
+)
