@@ -20,7 +20,7 @@ from nanny_ops.cli.table import AsJson, Column, Limit, age, printable, show
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, SettingsError, Unauthorized
 from nanny_ops.protocol.clock import stamp_micros
-from nanny_ops.protocol.run import AgentAnswer, DecisionAnswer, PendingAction
+from nanny_ops.protocol.run import AgentAnswer, PendingAction
 
 single = Noun()
 app = Noun("Talk to the assistant; without a command, start a conversation.")
@@ -223,11 +223,11 @@ def _decide(
     *,
     as_json: bool = False,
 ) -> None:
-    decided: DecisionAnswer = client.decide_actions(run_id, [action.id for action in actions], decision, reason)
-    if as_json:
-        typer.echo(json.dumps(asdict(decided)))
-    else:
-        view.show_markdown("\n\n".join(outcome.message for outcome in decided.outcomes))
+    decided = client.decide_actions(run_id, [action.id for action in actions], decision, reason)
+    lines = "\n".join(outcome.message for outcome in decided.outcomes)
+    typer.echo(json.dumps(asdict(decided)) if as_json else printable(lines))
+    if failed := [outcome.step_id for outcome in decided.outcomes if outcome.status == "failed"]:
+        raise Conflict(f"{', '.join(failed)} could not be started.")
 
 
 def _pending(client: Client, run_id: str, steps: Sequence[str]) -> list[PendingAction]:

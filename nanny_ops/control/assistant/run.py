@@ -66,9 +66,9 @@ class Recorder:
             self._logged = {_identity(event.type, event.data) for event in earlier}
         state = convert(store.get_state(tx, order.id), RunState)
         if state.results.triage is None and (thread := threads.find(tx, store.get(tx, order.id).thread_id)):
-            about = {"investigation_id": str(thread.metadata.get("investigation_id", ""))[:64]}
-            remembered = {name: value for name, value in thread.memory.items() if value}
-            state = replace(state, memory=convert(about | remembered, Memory))
+            memory = convert(thread.memory, Memory)
+            about = memory.investigation_id or str(thread.metadata.get("investigation_id", ""))[:64]
+            state = replace(state, memory=replace(memory, investigation_id=about))
         self._start_step(tx, state)
         return state, service.asker(tx, order)
 
