@@ -22,7 +22,7 @@ from nanny_ops.protocol.maintenance import MaintenanceAction
 from nanny_ops.protocol.rollout import RebootRule
 
 Key = Annotated[str, whole_id("MAINTENANCE", "maintenances")]
-Nodes = Annotated[list[str], typer.Argument(metavar="NODE...")]
+Nodes = Annotated[list[str], typer.Argument(metavar="NODE")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
 #: Options of ``patch run`` that apply to a node.
 PATCH_OPTIONS = (

@@ -68,7 +68,8 @@ class Waiter:
                 code = code_of(self.client.patch(key)) if outcome == "expired" else CODES.get(outcome, FAILED)
                 codes.append(self._report(code, f"{called(item)}: {outcome}: {item.reason} ({key})"))
         for left in batch.skipped:
-            codes.append(self._report(SKIP_CODES.get(left.why, DONE), f"{called(left)}: {left.why}: {left.reason}"))
+            line = f"{called(left)}: {left.why}: {left.reason}"
+            codes.append(self._report(SKIP_CODES.get(left.why, DONE), line))
         if not batch.placed and not any(codes):
             codes.append(self._report(NOTHING_FITS, "No target matches the selection."))
         if not self.quiet:

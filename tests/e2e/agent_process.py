@@ -33,6 +33,8 @@ class AgentProcess:
     #: Settings beside the usual ones.
     settings: dict[str, str] = field(default_factory=dict)
     id: str = ""
+    #: Words before the program, such as those that give it namespaces of its own.
+    prefix: tuple[str, ...] = ()
     _process: "subprocess.Popen[bytes] | None" = None
 
     @property
@@ -79,7 +81,7 @@ class AgentProcess:
 
     def register(self, authorise: Callable[[str], None]) -> None:
         """Go through the device flow; ``authorise`` gets the code that a person would read off the terminal."""
-        argv = [PROGRAM, "register"]
+        argv = [*self.prefix, str(PROGRAM), "register"]
         with subprocess.Popen(
             argv, env=self.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as process:
@@ -101,7 +103,7 @@ class AgentProcess:
         began = self.log_file.stat().st_size if self.log_file.exists() else 0
         with self.log_file.open("ab") as log:
             self._process = subprocess.Popen(
-                [PROGRAM, "run"], env=self.environment(), stdout=log, stderr=log, stdin=subprocess.DEVNULL
+                [*self.prefix, PROGRAM, "run"], env=self.environment(), stdout=log, stderr=log, stdin=subprocess.DEVNULL
             )
         if linked:
             self.wait_for_log("event=link_up", began)
