@@ -1,5 +1,6 @@
 """Run the control plane."""
 
+import asyncio
 import gc
 import os
 import resource
@@ -7,7 +8,7 @@ import socket
 import ssl
 import sys
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any, cast
 
 import typer
 
@@ -31,6 +32,8 @@ GRACE = 20
 #: Seconds that a connection without a request stays open: longer than proxies keep one (nginx 60, Caddy 120), since a
 #: request that meets the closing of its connection is lost.
 IDLE = 150
+#: Bytes of a client's WebSocket message, unless max_message_length needs more.
+SOCKET_MESSAGE_CAP = 64 * 1024
 
 
 @app.command()
@@ -133,9 +136,18 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         server_header=False,
         loop="uvloop",
         http="httptools",
-        ws="none",
+        ws=cast("type[asyncio.Protocol]", _socket_protocol),
+        ws_max_size=max(SOCKET_MESSAGE_CAP, 6 * settings.max_message_length + 4096),  # JSON escapes have six bytes
+        ws_ping_interval=None,  # the application sends pings, which scripts in browsers can see
+        ws_per_message_deflate=False,  # its buffers would be most of a connection's memory
         backlog=4096,
     )
+
+
+def _socket_protocol(**arguments: Any) -> asyncio.Protocol:
+    from nanny_ops.cli.serve_socket import SocketProtocol  # loads websockets, which agents do not use
+
+    return SocketProtocol(**arguments)
 
 
 class Server(uvicorn.Server):

@@ -105,6 +105,7 @@ class Settings(BaseModel):
     answer_timeout_seconds: int = Field(
         120, ge=1, le=3600, description="Seconds that a request waits for the assistant's answer; the run continues."
     )
+    max_websockets_per_user: int = Field(5, ge=1, description="Open WebSockets of a user; one more closes the oldest.")
     environment: Literal["production", "development"] = Field(
         "production", description="With development, local clients can sign in without a password."
     )

@@ -9,6 +9,7 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "operation": ("/api/agent", "/api/operations"),
     "realtime": ("/api/realtime",),
     "health": ("/api/health", "/health", "/metrics"),
+    "websocket": ("/api/ws", "/ws"),
     "config": ("/api/config", "/api/settings"),
     "start_page": ("/",),
     "user": ("/api/auth", "/api/users"),

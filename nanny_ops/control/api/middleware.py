@@ -62,6 +62,9 @@ class Gate:
             scope.setdefault("state", {})["sent_path"] = scope["path"]
             scope["path"] = canonical(scope["path"])
             self._load(scope["path"])
+        if scope["type"] == "websocket" and (serve := self._direct.get(("WEBSOCKET", scope["path"]))) is not None:
+            await serve(self._state, scope, receive, send)
+            return
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return

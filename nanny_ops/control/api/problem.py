@@ -191,8 +191,8 @@ def _field(item: Any) -> str:
 
 
 def _path(location: tuple[int | str, ...]) -> str:
-    parts = [str(part) for part in location if part not in {"body", "query", "path", "header"}]
-    return ".".join(parts) or "body"
+    is_source = bool(location) and location[0] in {"body", "query", "path", "header"}
+    return ".".join(map(str, location[is_source:])) or "body"
 
 
 async def _framework(request: Request, error: Exception) -> JSONResponse:

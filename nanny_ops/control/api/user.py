@@ -118,7 +118,6 @@ async def logout(request: Request, current: AsSession, control: Control) -> dict
     else:
         await control.database.write(lambda tx: service.sign_out(tx, claims, control.clock()))
     control.sessions.forget(who.id)
-    control.bus.wake()  # open sockets check their tokens
     if browser.session_token(request) == await token_of(request):
         browser.set_cookie(request, browser.host_cookie(request), "", 0)
     return {"message": "Successfully logged out", "success": True}

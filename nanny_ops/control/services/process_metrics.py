@@ -18,6 +18,7 @@ class ProcessMetrics:
             registry=self.registry,
             buckets=(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10),
         )
+        self.sockets = Gauge("nanny_websockets_open", "Open WebSockets.", registry=self.registry)
         self.streams = Gauge("nanny_streams_open", "Open event streams.", registry=self.registry)
         self.operations = Counter("nanny_operations", "Operations ended.", ["kind", "outcome"], registry=self.registry)
         self.silences = Counter(

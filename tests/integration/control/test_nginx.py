@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import socket
+import ssl
 import subprocess
 import time
 from collections.abc import Iterator
@@ -12,10 +13,12 @@ from pathlib import Path
 
 import httpx
 import pytest
+from websockets.sync.client import connect
 
 from nanny_ops.control.services.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
+from tests.served_app import PATIENCE, send, until, wait_for
 
 EXAMPLE = Path(__file__).parents[3] / "packaging/control/nginx.conf"
 #: Debian's nginx is in /usr/sbin, which is not on everybody's path.
@@ -63,12 +66,14 @@ def free_port() -> int:
 
 def configure(home: Path, port: int, behind: int) -> Path:
     """Write the example with other ports and a certificate, and what Debian's own configuration has around it."""
-    made = issue(make_authority(now()), ["127.0.0.1"], now())
+    authority = make_authority(now())
+    (home / "authority.pem").write_bytes(authority.certificate)
+    made = issue(authority, ["127.0.0.1"], now())
     (home / "fullchain.pem").write_bytes(made.certificate)
     (home / "key.pem").write_bytes(made.key)
     text = EXAMPLE.read_text().replace("/etc/ssl/nanny-ops", str(home)).replace("127.0.0.1:8443", f"127.0.0.1:{behind}")
     text = text.replace("listen 443 ssl", f"listen 127.0.0.1:{port} ssl").replace("listen [::]:443 ssl;", "")
-    (home / "site.conf").write_text(text)
+    (home / "site.conf").write_text(text.replace("/var/log/nginx", str(home)))
     temporary = "".join(
         f"{kind}_temp_path {home}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
@@ -124,3 +129,25 @@ def test_streams_come_through_at_once_and_end_for_who_wants_the_headers_alone(si
         else:
             assert stream.read() == b""
     assert "Traceback" not in site.server.log()
+
+
+@pytest.mark.rows("W-01")
+def test_a_websocket_comes_through_and_its_token_is_not_logged(site: Site) -> None:
+    login = site.client.post("/api/auth/login", json={"email": email("viewer"), "password": PASSWORD}).json()
+    home, url = (
+        site.server.data_dir.parent,
+        f"wss://127.0.0.1:{site.client.base_url.port}/ws?token={login['access_token']}",
+    )
+    trust = ssl.create_default_context(cafile=home / "authority.pem")
+    with connect(url, ssl=trust, proxy=None, open_timeout=PATIENCE) as connection:
+        send(connection, "user_message", text="How is the fleet?")
+        assert until(connection)[-1]["payload"]["status"] == "completed"
+    wait_for(lambda: "GET /ws" in (home / "access.log").read_text())
+    assert login["access_token"] not in (home / "access.log").read_text()
+
+
+def test_the_session_cookie_is_for_tls_only(site: Site) -> None:
+    form, origin = {"email": email("viewer"), "password": PASSWORD}, str(site.client.base_url)
+    answer = site.client.post("/console/sign-in", data=form, headers={"Origin": origin})
+    site.client.cookies.clear()
+    assert re.fullmatch("__Host-nanny_session=.*; Secure", answer.headers["set-cookie"])

@@ -1,0 +1,51 @@
+"""uvicorn's WebSocket protocol, changed so that every close code reaches the client and every connection ends."""
+
+from uvicorn._types import ASGISendEvent
+from uvicorn.protocols.utils import ClientDisconnected
+from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
+from websockets.frames import CloseCode
+from websockets.protocol import State
+
+#: Seconds in which a client may still send after a fatal error.
+LINGER = 2.0
+
+
+class SocketProtocol(WebSocketsSansIOProtocol):
+    """One WebSocket connection."""
+
+    _failed = False
+
+    def shutdown(self) -> None:
+        """Close with 1001, which clients of this API expect, instead of 1012."""
+        if self.handshake_complete and self.conn.state is State.OPEN:
+            self.conn.send_close(CloseCode.GOING_AWAY, "The control plane is shutting down.")
+            self.handle_parser_exception()
+        elif not self._failed:
+            super().shutdown()
+
+    def data_received(self, data: bytes) -> None:
+        """Parse data, or discard it after a fatal error."""
+        if not self._failed:
+            super().data_received(data)
+
+    def handle_parser_exception(self) -> None:
+        """Send the close frame and keep reading: closing with unread data resets the connection, and loses it."""
+        self._failed = self.close_sent = True
+        self.queue.put_nowait({"type": "websocket.disconnect", "code": CloseCode.ABNORMAL_CLOSURE})
+        self.transport.write(b"".join(self.conn.data_to_send()))
+        if self.transport.can_write_eof():
+            self.transport.write_eof()
+        self.close_timer = self.loop.call_later(LINGER, self.transport.abort)
+
+    async def send(self, message: ASGISendEvent) -> None:
+        """Send a message of the application. Raises ClientDisconnected once the connection is closing."""
+        await self.writable.wait()
+        if self.close_sent or self.transport.is_closing():
+            raise ClientDisconnected
+        await super().send(message)
+
+    async def run_asgi(self) -> None:
+        """Run the application; then drop a client that does not read, for which closing would wait forever."""
+        await super().run_asgi()
+        if not self.disconnected and self.transport.get_write_buffer_size():
+            self.loop.call_later(self.close_timeout, self.transport.abort)

@@ -1,0 +1,125 @@
+"""All WebSockets of this process: one reader of the event log feeds them, and one timer checks them."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from functools import partial
+
+import structlog
+
+from nanny_ops.control.api.socket_connection import TOO_SLOW, Connection, identify, read_items
+from nanny_ops.control.api.socket_frame import Close, closing_for
+from nanny_ops.control.api.state import State
+from nanny_ops.control.api.streams import LOOK_EVERY
+from nanny_ops.control.store import event as events
+from nanny_ops.errors import Forbidden, Internal, Unauthorized, Unavailable
+
+log = structlog.get_logger()
+#: Sweeps between two pings, and until a client that sends or reads nothing is closed.
+PING_EVERY, PATIENCE = 30, 60
+
+
+class Hub:
+    """Open connections by user. Its two tasks run only while there is one."""
+
+    def __init__(self, control: State, interval: float = 1.0) -> None:
+        """Start without connections; ``interval`` is the number of seconds between two sweeps."""
+        self.by_user: dict[str, list[Connection]] = {}
+        self.totals: Counter[str] = Counter()
+        self.interval = interval
+        self._control = control
+        self._tasks: list[asyncio.Task[None]] = []
+        self._last_id = 0
+
+    def next_id(self) -> str:
+        """Return an id for a connection: the time in milliseconds, made unique."""
+        self._last_id = max(self._last_id + 1, int(self._control.clock().timestamp() * 1000))
+        return f"conn_{self._last_id}"
+
+    async def join(self, connection: Connection) -> None:
+        """Offer a connection every later event of its user, whose oldest are closed beyond the limit."""
+        seq = 0 if self._tasks else await self._control.database.read(events.last_order_seq)
+        if not self._tasks:
+            self._tasks = [asyncio.create_task(self._follow(seq)), asyncio.create_task(self._sweep_forever())]
+            for task in self._tasks:
+                task.add_done_callback(self._on_end)
+        mine, limit = self.by_user.setdefault(connection.user_id, []), self._control.settings.max_websockets_per_user
+        mine.append(connection)
+        self.totals["total_connections"] += 1
+        self._control.counts.sockets.inc()
+        for old in [one for one in mine if one.closing is None][:-limit]:
+            old.close(Close.POLICY_VIOLATION, f"A newer one has exceeded the connection limit of {limit} per user.")
+
+    def leave(self, connection: Connection) -> None:
+        """Drop a connection, if it has joined."""
+        mine = self.by_user.get(connection.user_id, [])
+        if connection in mine:
+            mine.remove(connection)
+            self._control.counts.sockets.dec()
+        if not mine:
+            self.by_user.pop(connection.user_id, None)
+        if not self.by_user:
+            self._stop()
+
+    def _stop(self) -> None:
+        while self._tasks:
+            self._tasks.pop().cancel()
+
+    def _all(self) -> list[Connection]:
+        return [connection for mine in self.by_user.values() for connection in mine]
+
+    def _on_end(self, task: "asyncio.Task[None]") -> None:
+        """Close all connections if a task has failed: they would stay open and miss events."""
+        if not task.cancelled():
+            log.error("WebSockets not served", exc_info=task.exception())
+            self._stop()
+            for connection in self._all():
+                connection.close(Close.INTERNAL_ERROR, Internal().message)
+
+    async def _follow(self, seq: int) -> None:
+        woken = asyncio.Event()
+        stop = self._control.bus.listen(woken.set)
+        try:
+            while True:
+                woken.clear()
+                more = False
+                with contextlib.suppress(Unavailable):  # the events are sent when the database is back
+                    items, seq, more = await self._control.database.read(partial(read_items, seq=seq))
+                    for item in items:
+                        for connection in self.by_user.get(item.owner_id, ()):
+                            connection.offer(item)
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(0 if more else LOOK_EVERY):
+                        await woken.wait()
+        finally:
+            stop()
+
+    async def _sweep_forever(self) -> None:
+        while True:
+            await asyncio.sleep(self.interval)
+            holders: dict[str, list[Connection]] = {}
+            for connection in self._all():
+                _beat(connection)
+                holders.setdefault(connection.token, []).append(connection)
+            with contextlib.suppress(Unavailable):
+                for token, connections in holders.items():
+                    await self._check(token, connections)
+
+    async def _check(self, token: str, connections: list[Connection]) -> None:
+        try:
+            await identify(self._control, token)
+        except (Unauthorized, Forbidden) as error:
+            for connection in connections:
+                connection.close(*closing_for(error))
+
+
+def _beat(connection: Connection) -> None:
+    connection.age += 1
+    connection.silence += 1
+    connection.stall += connection.is_sending
+    if connection.stall > PATIENCE:
+        connection.close(Close.GOING_AWAY, TOO_SLOW)
+    elif connection.silence > PATIENCE:
+        connection.close(Close.GOING_AWAY, f"No message for {PATIENCE} seconds; answer each ping with pong.")
+    elif connection.age % PING_EVERY == 0:
+        connection.reply("ping")

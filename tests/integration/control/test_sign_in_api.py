@@ -1,0 +1,169 @@
+"""Single sign-on against a real OpenID Connect provider on loopback, and the development login."""
+
+import socket
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import parse_qsl
+
+import httpx
+import pytest
+from oidc_provider_mock import run_server_in_thread
+from playwright.sync_api import Page, expect
+from pydantic import SecretStr
+
+from nanny_ops.control.services import oidc
+from tests.browser import chromium, tab
+from tests.integration.control.conftest import email
+from tests.served_app import (
+    FRONTEND,
+    PATIENCE,
+    ServedApp,
+    plane,
+    shared_app,
+)
+
+__all__ = ["plane", "shared_app"]
+
+__all__ += ["chromium", "tab"]
+# The provider uses deprecated parts of authlib.
+pytestmark = pytest.mark.filterwarnings("ignore::authlib.deprecate.AuthlibDeprecationWarning")
+
+
+def confine(response: Any) -> Any:
+    """Keep the browser from fetching the style sheet of another host that the provider's pages link."""
+    response.headers["Content-Security-Policy"] = "default-src 'self' 'unsafe-inline' data:"
+    return response
+
+
+@pytest.fixture(scope="module")
+def issuer() -> Iterator[httpx.Client]:
+    with (
+        run_server_in_thread(require_client_registration=True, require_nonce=True) as server,
+        httpx.Client(base_url=f"http://localhost:{server.server_port}", timeout=PATIENCE) as client,
+    ):
+        server.app.after_request(confine)
+        yield client
+
+
+@pytest.fixture
+def provider(plane: ServedApp, issuer: httpx.Client) -> httpx.Client:
+    """Register the control plane at the provider."""
+    uris = plane.http.get("/api/auth/config").json()["authorized_redirect_uris"]
+    client = issuer.post("/oauth2/clients", json={"redirect_uris": uris}).json()
+    plane.configure(
+        oidc_issuer=str(issuer.base_url),
+        oidc_client_id=client["client_id"],
+        oidc_client_secret=SecretStr(client["client_secret"]),
+    )
+    return issuer
+
+
+def authorize(plane: ServedApp, provider: httpx.Client, address: str, target: str = "", **form: str) -> httpx.URL:
+    """Sign in at the provider, and return where it sends the browser."""
+    provider.put(f"/users/{address}", json={"email": address, "email_verified": True}).raise_for_status()
+    start = plane.http.get("/api/auth/login", params={"next": target})
+    assert (start.status_code, httpx.URL(start.headers["location"]).params["code_challenge_method"]) == (302, "S256")
+    return httpx.URL(provider.post(start.headers["location"], data={"sub": address, **form}).headers["location"])
+
+
+@pytest.mark.rows("A-03", "A-04")
+@pytest.mark.parametrize("target", ["", f"{FRONTEND}/back"])
+def test_the_token_comes_back_in_the_fragment(plane: ServedApp, provider: httpx.Client, target: str) -> None:
+    user = plane.account()
+    callback = authorize(plane, provider, user.email, target)
+    answer = plane.http.get(callback)
+    page, _, fragment = answer.headers["location"].partition("#")
+    assert (answer.status_code, page) == (302, target or "/console")
+    headers = {"Authorization": f"Bearer {dict(parse_qsl(fragment))['access_token']}"}
+    assert plane.http.get("/api/auth/me", headers=headers).json()["id"] == user.id
+    assert plane.http.get(callback).status_code == 400
+
+
+@pytest.mark.rows("A-04")
+def test_a_wrong_state_a_wrong_code_and_another_browser_are_refused(plane: ServedApp, provider: httpx.Client) -> None:
+    callback = authorize(plane, provider, plane.account().email)
+    assert httpx.get(callback).status_code == 400
+    assert plane.http.get(callback.copy_set_param("state", "ä")).status_code == 400
+    assert "code is invalid" in plane.http.get(callback.copy_set_param("code", "x")).text
+    assert plane.http.get("/api/auth/me").status_code == 401
+
+
+@pytest.mark.parametrize(
+    ("form", "error"),
+    [({}, "no_account"), ({"action": "deny"}, "access_denied"), ({"sub": email("admin")}, "unverified_email")],
+)
+def test_a_refusal_leads_to_the_sign_in_page(
+    plane: ServedApp, provider: httpx.Client, form: dict[str, str], error: str
+) -> None:
+    answer = plane.http.get(authorize(plane, provider, "nobody@example.com", **form))
+    assert answer.headers["location"] == f"/console/sign-in?error={error}"
+    assert plane.http.get("/api/auth/me").status_code == 401
+
+
+@pytest.mark.parametrize(
+    "target",
+    ["//example.org", "https://example.org", f"{FRONTEND}@example.org", f"{FRONTEND}.example.org", "/\\example.org"],
+)
+def test_no_token_is_sent_to_another_site(plane: ServedApp, target: str) -> None:
+    assert plane.http.get("/api/auth/login", params={"next": target}).status_code == 422
+
+
+@pytest.mark.rows("A-02", "ER-2")
+def test_without_a_provider_the_configuration_and_the_error_say_so(plane: ServedApp) -> None:
+    config = plane.http.get("/api/auth/config").json()
+    assert (config["development_mode"], config["google_client_id"], config["authorized_javascript_origins"]) == (
+        False,
+        "",
+        [FRONTEND],
+    )
+    assert config["endpoints"].keys() == {"login", "logout", "callback", "token", "user", "dev_login"}
+    answer = plane.http.get(config["endpoints"]["login"])
+    assert (answer.status_code, answer.json()["error"]["code"]) == (500, "CONFIGURATION_ERROR")
+
+
+def test_a_wrong_client_secret_is_named(plane: ServedApp, provider: httpx.Client) -> None:
+    assert plane.http.get("/api/config").json()["features"]["oauth_enabled"]
+    plane.configure(oidc_client_secret=SecretStr("wrong"))
+    assert "oidc_client_secret" in plane.http.get(authorize(plane, provider, plane.account().email)).text
+
+
+@pytest.mark.rows("ER-13", "ER-14")
+def test_a_provider_that_is_down_or_silent(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket() as silent:
+        silent.bind(("127.0.0.1", 0))
+        plane.configure(oidc_issuer=f"http://127.0.0.1:{silent.getsockname()[1]}", oidc_client_id="nanny")
+        answers = [plane.http.get("/api/auth/login")]
+        silent.listen()
+        monkeypatch.setattr(oidc.discover, "__defaults__", (0.1,))
+        answers.append(plane.http.get("/api/auth/login"))
+    assert [(one.status_code, one.json()["error"]["code"]) for one in answers] == [
+        (502, "EXTERNAL_SERVICE_ERROR"),
+        (504, "SERVICE_TIMEOUT"),
+    ]
+
+
+@pytest.mark.rows("A-06")
+def test_the_development_login_needs_development_and_loopback(plane: ServedApp) -> None:
+    def attempt(**headers: str) -> httpx.Response:
+        return plane.http.post("/api/auth/dev_login", json={"email": "dev@example.com"}, headers=headers)
+
+    assert attempt().status_code == 403
+    plane.configure(environment="development")
+    me = plane.http.get("/api/auth/me", headers={"Authorization": f"Bearer {attempt().json()['access_token']}"}).json()
+    assert (me["email"], list(me["roles"].values())) == ("dev@example.com", ["operator"])
+    assert plane.http.post("/api/auth/login", json={"email": "dev@example.com", "password": "!"}).status_code == 401
+    assert attempt(Host="example.org").status_code == attempt(Forwarded="for=192.0.2.1").status_code == 403
+    for settings in ({"behind_proxy": True}, {"behind_proxy": False, "host": "192.0.2.1"}):
+        plane.configure(**settings)
+        assert attempt().status_code == 403
+
+
+def test_a_browser_returns_to_the_page_that_it_asked_for(plane: ServedApp, provider: httpx.Client, tab: Page) -> None:
+    plane.configure(oidc_signup_domains="example.org")
+    provider.put("/users/new", json={"email": "new@example.org", "email_verified": True})
+    tab.goto(f"{plane.url}/console/account")
+    tab.locator("a[href^='/api/auth/login']").click()
+    tab.locator("input[name=sub]").first.fill("new")
+    tab.keyboard.press("Enter")
+    expect(tab).to_have_url(f"{plane.url}/console/account")
+    expect(tab.get_by_role("main")).to_contain_text("viewer in default")
