@@ -1,0 +1,50 @@
+"""The audit log."""
+
+from datetime import date, datetime, time
+
+from fastapi import Response
+
+from nanny_ops.control.api import audit as api
+from nanny_ops.control.api.audit import Word
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.store import user as users
+from nanny_ops.control.web import view
+from nanny_ops.control.web.page import AsVisit, Visit, make_router
+from nanny_ops.errors import ValidationFailed
+
+router = make_router()
+
+
+@router.get("/audit")
+async def show_audit_log(
+    visit: AsVisit,
+    paging: Paging,
+    *,
+    action: Word = "",
+    actor: Word = "",
+    about: Word = "",
+    since: Word = "",
+    until: Word = "",
+) -> Response:
+    """List entries, newest first; ``actor`` is an id or an e-mail address, and the two days are included."""
+    user = await visit.control.database.read(lambda tx: users.by_email(tx, actor.strip())) if "@" in actor else None
+    entries = await api.list_audit_entries(
+        visit.who,
+        visit.control,
+        paging,
+        action=action.strip(),
+        actor=user.id if user else actor.strip(),
+        resource=about.strip(),
+        since=_instant(visit, since, time.min),
+        until=_instant(visit, until, time.max),
+    )
+    return visit.render("audit.html", entries=entries, query=visit.request.query_params)
+
+
+def _instant(visit: Visit, day: str, moment: time) -> str | None:
+    try:
+        return (
+            datetime.combine(date.fromisoformat(day), moment, view.zone_of(visit.request)).isoformat() if day else None
+        )
+    except ValueError:
+        raise ValidationFailed(f"'{day}' is not a date; write it like 2026-01-31.") from None

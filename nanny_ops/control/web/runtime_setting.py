@@ -1,0 +1,44 @@
+"""Settings that change at run time."""
+
+from typing import Annotated
+
+from fastapi import Form, Response
+
+from nanny_ops.control.api import config as api
+from nanny_ops.control.api import llm_cache
+from nanny_ops.control.services import runtime_setting as service
+from nanny_ops.control.web.form_values import texts
+from nanny_ops.control.web.page import AsVisit, make_router
+
+router = make_router()
+
+
+@router.get("/settings")
+async def show_settings(visit: AsVisit) -> Response:
+    """Show the settings by group."""
+    settings = await api.list_settings(visit.who, visit.control)
+    cache = await llm_cache.get_cache_stats(visit.who, visit.control)
+    return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS)
+
+
+@router.post("/settings")
+async def change_settings(visit: AsVisit) -> Response:
+    """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
+    sent = await texts(visit)
+    edited = [name for name in service.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
+    await api.update_settings({name: sent[name].strip() or None for name in edited}, visit.who, visit.control)
+    return visit.back("Settings saved." if edited else "Nothing was changed.")
+
+
+@router.post("/settings/cache")
+async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
+    """Switch the model cache on or off."""
+    await llm_cache.toggle_cache(enabled, visit.who, visit.control)
+    return visit.back(f"Model cache switched {'on' if enabled else 'off'}.")
+
+
+@router.post("/settings/cache/clear")
+async def empty_cache(visit: AsVisit) -> Response:
+    """Delete the cached answers."""
+    cleared = await llm_cache.clear_cache(visit.who, visit.control)
+    return visit.back(f"Cached answers deleted: {cleared.deleted_entries}.")
