@@ -13,7 +13,7 @@ import socket
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +23,7 @@ import httpx
 
 from nanny_ops.diagnosis.catalogue.entry import entries
 from nanny_ops.errors import MachineError, NannyError
-from nanny_ops.lab import cleanup, lxc
+from nanny_ops.lab import cleanup, demo_tour, lxc
 from nanny_ops.lab.child_process import Nursery, nursery, show
 from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.fleet import LabPlan
@@ -71,6 +71,15 @@ class Stage:
         return {**_clean(), "NANNY_URL": self.url, "NANNY_TOKEN": self.token, "PATH": _path(self.programs)}
 
 
+@dataclass(frozen=True)
+class Demo:
+    """The running demo."""
+
+    stage: Stage
+    lab: Lab
+    children: Nursery
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Play the demo; ``--once`` ends it after the result."""
     parser = argparse.ArgumentParser(prog="./run demo", description="See an order run in a container.")
@@ -93,12 +102,14 @@ def main(argv: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _play(home: Path, *, once: bool, port: int) -> None:
+@contextlib.contextmanager
+def running(home: Path, port: int, settings: Mapping[str, str]) -> Iterator[Demo]:
+    """Run the control plane with these variables, the lab and its agents; yield once all guests are reported."""
     programs = Path(sys.executable).parent
     cleanup.purge(cache_dir(dict(os.environ)))
     with nursery(home) as children:
         _say("Starting the control plane (SQLite, one process)")
-        stage = _control_plane(home, programs, children, port)
+        stage = _control_plane(home, programs, children, port, settings)
         lab = Lab(_plan(), home, whole=False)
         image = _image_later(lab)
         with contextlib.closing(stage.http), lab:
@@ -106,13 +117,20 @@ def _play(home: Path, *, once: bool, port: int) -> None:
             _enrol(stage, lab, children)
             _add_containers(lab, image)
             _await_guests(stage, lab)
-            _show_fleet(stage)
-            vmid = min(lab.real_vmids() or [guest.vmid for guest in lab.cluster.list_guests(kind="lxc")])
-            for mode in ("dry-run", "apply"):
-                _order(stage, vmid, mode)
-            _say(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
-            if not once:
-                _stay(stage, vmid, children)
+            yield Demo(stage, lab, children)
+
+
+def _play(home: Path, *, once: bool, port: int) -> None:
+    with running(home, port, {}) as demo:
+        stage, lab = demo.stage, demo.lab
+        _show_fleet(stage)
+        vmid = min(lab.real_vmids() or [guest.vmid for guest in lab.cluster.list_guests(kind="lxc")])
+        for mode in ("dry-run", "apply"):
+            _order(stage, vmid, mode)
+        _say(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
+        if not once:
+            _say("Checking the other containers for updates, for the console")
+            _stay(stage, vmid, demo.children, demo_tour.prepare(stage.http, lab))
 
 
 def _plan() -> LabPlan:
@@ -142,9 +160,9 @@ def _add_containers(lab: Lab, image: "Future[Path] | None") -> None:
     lab.add_containers()
 
 
-def _control_plane(home: Path, programs: Path, children: Nursery, port: int) -> Stage:
+def _control_plane(home: Path, programs: Path, children: Nursery, port: int, settings: Mapping[str, str]) -> Stage:
     password = secrets.token_urlsafe(12)
-    environ = {**_clean(), "NANNY_DATA_DIR": str(home / "control")}
+    environ = {**_clean(), **settings, "NANNY_DATA_DIR": str(home / "control")}
     secret = home / "password"
     secret.write_text(password + "\n")
     add = [str(programs / "nanny-ops"), "user", "add", "--email", EMAIL, "--role", "admin", "--password-stdin"]
@@ -268,17 +286,10 @@ def _order(stage: Stage, vmid: int, mode: str) -> None:
         raise MachineError(f"the {mode} did not end well: {newest['status']}, {newest['outcome']}: {newest['reason']}")
 
 
-def _stay(stage: Stage, vmid: int, children: Nursery) -> None:
+def _stay(stage: Stage, vmid: int, children: Nursery, tour: str) -> None:
     print(
         f"""
-The demo stays up until Ctrl-C.
-
-  address   {stage.url}
-  API       {stage.url}/openapi.json
-  login     {EMAIL}
-  password  {stage.password}
-
-Try in another terminal:
+The demo stays up until Ctrl-C. Try in another terminal:
 
   export PATH={stage.programs}:$PATH NANNY_URL={stage.url}
   nanny-ops login --email {EMAIL}
@@ -287,7 +298,15 @@ Try in another terminal:
   nanny-ops patch list
   nanny-ops patch run --guest {vmid} --dry-run --watch
   nanny-ops investigate {vmid} "Why is this container slow?" --watch
-  curl -s {stage.url}/health
+  curl -s {stage.url}/openapi.json
+
+Or open the console in a browser:
+
+  address   {stage.url}/console
+  login     {EMAIL}
+  password  {stage.password}
+
+{tour}
 """,
         flush=True,
     )

@@ -1,0 +1,43 @@
+"""What the demo prepares for its console, and what it suggests to try there."""
+
+import time
+from typing import Any
+
+import httpx
+
+from nanny_ops.errors import MachineError
+from nanny_ops.lab.lab import Lab
+from nanny_ops.machine.run import run
+
+#: Seconds for a batch to end.
+PATIENCE = 300
+FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
+
+
+def prepare(http: httpx.Client, lab: Lab) -> str:
+    """Find the updates of all containers and give one a fault; return the suggestions. Raises MachineError."""
+    run_batch(http, {"mode": "dry-run"}, {"kinds": ["lxc"]})
+    tour = [
+        "Overview: see which guests have security updates, and which were never checked.",
+        "Guests: tick some, start a dry run, exclude a package, and patch as shown.",
+    ]
+    if real := [guest for guest in lab.cluster.list_guests() if guest.real]:
+        _fill_disk(lab, real[-1].vmid)
+        tour.append(f"Press Ctrl-K, type {real[-1].name}, and choose Investigate: the demo gave it a fault.")
+    return "\n".join(f"  {number}. {line}" for number, line in enumerate(tour, 1))
+
+
+def run_batch(http: httpx.Client, order: dict[str, Any], select: dict[str, Any]) -> None:
+    """Place a batch and wait for its end. Raises MachineError."""
+    placed = http.post("/api/patch-batches", json={"order": order, "select": select}).raise_for_status()
+    deadline = time.monotonic() + PATIENCE
+    while http.get(placed.headers["Location"]).raise_for_status().json()["state"] != "ended":
+        if time.monotonic() > deadline:
+            raise MachineError(f"the batch did not end within {PATIENCE} s")
+        time.sleep(0.5)
+
+
+def _fill_disk(lab: Lab, vmid: int) -> None:
+    done = run(["nsenter", "-m", "-p", "-t", str(lab.guest(vmid).pid()), "sh", "-c", FILL], timeout=60)
+    if done.exit_code != 0:
+        raise MachineError(f"cannot fill a file system in container {vmid}: {done.stderr.decode(errors='replace')}")

@@ -1,0 +1,192 @@
+"""The tasks of an admin in Chromium, on the demo's fleet with its real agents and containers."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from nanny_ops.lab import demo_tour, lxc
+from nanny_ops.lab.deb import Deb
+from nanny_ops.lab.demo import EMAIL, Demo, running
+from tests.console import OpenConsole, check_page, chromium, open_console, sign_in
+from tests.e2e.site import until
+from tests.fakes.model import resolution, serve_model
+
+__all__ = ["chromium", "open_console"]
+pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
+#: Its installation waits for a file, so that a test can look at a patch while it runs.
+GATED = Deb(
+    "nanny-demo-web",
+    "1.2-1",
+    scripts={"postinst": "#!/bin/sh\necho '<b>migrating</b>'\nuntil [ -e /srv/go ]; do sleep 0.2; done\n"},
+)
+
+
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
+    """The demo, with a model that proposes a patch, and without scans of the nodes: they are this machine."""
+    if missing := lxc.missing():
+        pytest.skip(" ".join(missing))
+    with serve_model(resolution(actions=[{"action": "patch"}])) as model:
+        settings = {"NANNY_LLM_PROVIDER": "openai", "NANNY_LLM_BASE_URL": model.url, "NANNY_LLM_MODEL": "scripted"}
+        settings |= {"NANNY_RATE_LIMITS": "off", "NANNY_SURVEY_HOURS": "0"}
+        with running(tmp_path_factory.mktemp("demo"), 0, settings) as started:
+            assert "db1" in demo_tour.prepare(started.stage.http, started.lab)
+            yield started
+
+
+@pytest.fixture
+def page(demo: Demo, open_console: OpenConsole) -> Page:
+    return open_console(demo.stage.url, EMAIL, demo.stage.password)
+
+
+def press(page: Page, name: str, role: str = "button") -> None:
+    with page.expect_navigation():
+        page.get_by_role(role, name=name, exact=True).first.click()
+
+
+def open_guest(page: Page, name: str) -> None:
+    page.goto("/console/guests")
+    press(page, name, "link")
+
+
+def installed(demo: Demo, vmid: int) -> dict[str, str]:
+    status = (demo.lab.guest(vmid).rootfs / "var/lib/dpkg/status").read_text()
+    return dict(re.findall(r"^Package: (nanny-demo-\w+)$.*?^Version: (\S+)", status, re.DOTALL | re.MULTILINE))
+
+
+def test_sign_in_and_let_a_machine_in(demo: Demo, open_console: OpenConsole) -> None:
+    http, page = demo.stage.http, open_console(demo.stage.url, "")
+    codes = http.post("/api/auth", json={"action": "device-auth-start", "hostname": "pve4"}).json()
+    page.goto("/device")
+    sign_in(page, EMAIL, "not the password")
+    expect(page.get_by_role("alert")).to_be_visible()
+    check_page(page, "sign-in")
+    sign_in(page, EMAIL, demo.stage.password)
+    page.get_by_label("Code").fill(codes["user_code"].lower())
+    press(page, "Continue")
+    expect(page.locator(".facts")).to_contain_text("pve4")
+    check_page(page, "device")
+    press(page, "Allow")
+    claim = {"action": "register", "device_code": codes["device_code"], "hostname": "pve4"}
+    http.post("/api/auth", json=claim).raise_for_status()
+    press(page, "pve4", "link")  # appears without a reload
+    check_page(page, "agent")
+    press(page, "Revoke")
+    expect(page.locator("#agent-status")).to_contain_text("revoked")
+
+
+def test_see_what_needs_attention(demo: Demo, page: Page) -> None:
+    rows = [row for row in demo.stage.http.get("/api/upkeep").json()["items"] if row["vmid"]]
+    page.goto("/")
+    exposed = {row["name"] for row in rows if row["security"]}
+    assert exposed
+    assert set(page.locator("#security tbody a").all_inner_texts()) == exposed
+    check_page(page, "overview")
+    unknown = {row["name"] for row in rows if row["state"] == "unknown"}
+    press(page, f"Updates unknown for {len(unknown)} guests", "link")
+    assert set(page.locator("tbody th a").all_inner_texts()) == unknown
+
+
+def test_find_a_guest_and_send_the_address(demo: Demo, page: Page, open_console: OpenConsole) -> None:
+    page.goto("/console/guests")
+    check_page(page, "guests")
+    page.get_by_label("Find").press_sequentially("web")
+    expect(page.locator("tbody th a")).to_have_text(["web1", "web-vm1"])
+    page.get_by_label("Updates", exact=True).select_option("unknown")
+    expect(page.locator("tbody th a")).to_have_text(["web-vm1"])
+    with page.expect_download() as download:
+        page.get_by_role("link", name="Download CSV").click()
+    assert [line.split(",")[1] for line in Path(download.value.path()).read_text().splitlines()] == ["name", "web-vm1"]
+    colleague = open_console(demo.stage.url, "", java_script_enabled=False)
+    colleague.goto(page.url)
+    sign_in(colleague, EMAIL, demo.stage.password)
+    expect(colleague.locator("tbody th a")).to_have_text(["web-vm1"])
+    colleague.get_by_label("Find").fill("mail")
+    press(colleague, "Filter")
+    expect(colleague.locator("tbody th a")).to_have_text(["mail-vm1"])
+
+
+def test_review_a_dry_run_and_watch_the_patch(demo: Demo, page: Page) -> None:
+    demo.lab.repository(101).add(GATED)
+    before = installed(demo, 101)
+    page.goto("/console/guests")
+    for name in ("web1", "mail1", "queue1"):
+        page.get_by_label(f"Select {name}").check()
+    press(page, "Dry run for selected")
+    expect(page.locator("#skipped")).to_contain_text("queue1")
+    page.get_by_label("Exclude nanny-demo-conf").check()
+    press(page, "Patch as shown")
+    expect(page.get_by_role("alert")).to_contain_text("Repeat the dry run")
+    press(page, "Repeat dry run")
+    expect(page.locator("#left")).to_contain_text("nanny-demo-conf")
+    check_page(page, "dry-run")
+    assert installed(demo, 101) == before
+    press(page, "Patch as shown")
+    expect(page.locator("#stdout")).to_contain_text("<b>migrating</b>")
+    expect(page.get_by_role("list", name="Steps")).to_contain_text("running")
+    assert 0 < float(page.get_by_role("progressbar").get_attribute("value")) < 1
+    check_page(page, "patch-running")
+    (demo.lab.guest(101).rootfs / "srv/go").touch()
+    expect(page.locator("#batch-status .badge")).to_have_text("completed")
+    press(page, "web1", "link")
+    changed = {name for name, version in installed(demo, 101).items() if version != before[name]}
+    assert set(page.locator("#packages tbody th").all_inner_texts()) == changed == set(before) - {"nanny-demo-conf"}
+    expect(page.locator("#left")).to_contain_text("Excluded in the order")
+    check_page(page, "order")
+    open_guest(page, "web1")
+    expect(page.locator("#snapshots")).to_contain_text("before a patch")
+
+
+def test_cancel_a_running_order(demo: Demo, page: Page) -> None:
+    http = demo.stage.http
+    script = http.post("/api/scripts", json={"name": "slow", "content": "#!/bin/sh\necho waiting\nsleep 500\n"}).json()
+    request = {"order": {"mode": "dry-run", "script_id": script["id"]}, "select": {"vmids": [101]}}
+    (target,) = http.post("/api/patch-batches", json=request).json()["targets"]
+    page.goto(f"/console/orders/{target['operation_id']}")
+    expect(page.locator("#stdout")).to_contain_text("waiting")
+    press(page, "Cancel order")
+    expect(page.locator("#order-status")).to_contain_text("cancelled")
+    until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end", 120)
+
+
+def test_open_a_guest_and_its_node(page: Page) -> None:
+    open_guest(page, "cache1")
+    expect(page.locator("#updates tbody tr").first).to_contain_text("security")
+    expect(page.locator("#summary header time")).to_be_visible()
+    expect(page.locator("#history")).to_contain_text("Dry run")
+    expect(page.get_by_role("img", name="Memory usage")).to_be_visible()
+    page.get_by_text("Hold a package").click()
+    page.get_by_label("Package", exact=True).fill("nanny-demo-lib")
+    page.get_by_label("Reason").fill("2.5 breaks the cache")
+    press(page, "Hold")
+    expect(page.locator("#updates")).to_contain_text("held")
+    page.get_by_text("Figures as a table").click()
+    expect(page.get_by_role("group", name="Usage figures")).to_contain_text("MiB used")
+    check_page(page, "guest")
+    press(page, "pve1", "link")
+    expect(page.locator("#storage")).to_contain_text("local")
+    check_page(page, "node")
+
+
+def test_ask_why_and_approve_the_action(demo: Demo, page: Page) -> None:
+    open_guest(page, "db1")
+    press(page, "Investigate")
+    expect(page.locator("#step-1")).to_be_visible()
+    expect(page.locator("#proposals")).to_contain_text("Install all updates", timeout=240_000)
+    expect(page.locator("[id^=cause-]", has_text="/srv/data").first).to_contain_text("Evidence")
+    page.locator("#step-1 summary").first.click()
+    check_page(page, "investigation")
+    assert installed(demo, 102)["nanny-demo-web"] != "1.1-1"
+    press(page, "Approve")
+    page.get_by_role("link", name="Open order").click(timeout=240_000)
+    expect(page.locator("#packages")).to_contain_text("nanny-demo-web")
+    assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
+
+
+@pytest.mark.parametrize("name", ["nodes", "agents", "events", "orders", "batches", "investigations", "search"])
+def test_lists_are_accessible(page: Page, name: str) -> None:
+    assert page.goto(f"/console/{name}").ok
+    check_page(page, name)

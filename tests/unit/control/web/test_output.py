@@ -1,0 +1,19 @@
+"""Outputs on a page."""
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.web.output import TAIL, as_on_terminal
+from tests.console_site import Reporter
+from tests.unit.control.web.conftest import place_patch, sign_in_as
+
+
+def test_an_operator_gets_the_end_and_a_viewer_nothing(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(order := place_patch(fleet), output="first line\n" + "x\n" * TAIL + "last line\n")
+    page = console.get(f"/console/orders/{order}").text
+    assert ("first line" in page, "last line" in page, "Only the end" in page) == (False, True, True)
+    page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order}").text
+    assert ("last line" in page, "needs the role operator" in page) == (False, True)
+
+
+def test_colors_and_overwritten_text_are_dropped() -> None:
+    assert as_on_terminal("5%\r100%\r\n\x1b[1;31mred\x1b[0m") == "100%\nred"
