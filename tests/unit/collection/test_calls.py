@@ -38,6 +38,8 @@ def resolved(document: dict[str, Any], schema: dict[str, Any]) -> dict[str, Any]
     while True:
         if "$ref" in schema:
             schema = document["components"]["schemas"][schema["$ref"].rpartition("/")[2]]
+        elif "anyOf" in schema:  # an optional body
+            schema = schema["anyOf"][0]
         elif {"items", "total"} <= schema.get("properties", {}).keys():
             schema = schema["properties"]["items"]["items"]
         else:
@@ -63,7 +65,7 @@ def test_a_call_is_offered(document: dict[str, Any], name: str) -> None:
     what_to_do = "add it to plugins/module_utils/calls.py and to the module, or to NOT_OFFERED with the reason"
     assert set(call.sends) == taken - NOT_OFFERED.get(name, set()), what_to_do
     answer = next(answer for status, answer in operation["responses"].items() if status.startswith("2"))
-    if name not in TEXT:
+    if name not in TEXT and "204" not in operation["responses"]:
         told = resolved(document, answer["content"]["application/json"]["schema"])["properties"]
         assert set(call.reads) <= set(told)
 

@@ -104,10 +104,28 @@ releases:
     - description: List investigations with their diagnoses
       name: investigation_info
       namespace: ''
+    - description: Plan, start and control rollouts
+      name: rollout
+      namespace: ''
+    - description: List rollouts
+      name: rollout_info
+      namespace: ''
+    - description: Manage patch schedules
+      name: schedule
+      namespace: ''
+    - description: List patch schedules
+      name: schedule_info
+      namespace: ''
     - description: Make, rename, fill or remove teams
       name: team
       namespace: ''
     - description: Tell which teams there are, and who is in them
       name: team_info
+      namespace: ''
+    - description: Manage patch windows
+      name: window
+      namespace: ''
+    - description: List patch windows
+      name: window_info
       namespace: ''
     release_date: '2026-12-24'

@@ -12,6 +12,10 @@ action_groups:
     - operation_info
     - package_exception
     - package_exception_info
+    - rollout
+    - rollout_info
+    - schedule
+    - schedule_info
     - script
     - script_info
     - team
@@ -20,3 +24,5 @@ action_groups:
     - token_info
     - user
     - user_info
+    - window
+    - window_info

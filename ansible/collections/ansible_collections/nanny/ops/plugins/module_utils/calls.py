@@ -40,6 +40,34 @@ ORDER = (
     "hooks",
     "probes",
 )
+#: Fields of a window, those that schedules and rollouts share, and all of each.
+WINDOW = (
+    "name",
+    "description",
+    "cron",
+    "rrule",
+    "at",
+    "calendar",
+    "duration_seconds",
+    "time_zone",
+    "jitter_seconds",
+    "blackouts",
+)
+ROLLOUT_TERMS = (
+    "policy",
+    "reboot",
+    "select",
+    "exclude",
+    "all",
+    "rings",
+    "service_tags",
+    "approvers",
+    "approval_hours",
+    "wait_seconds",
+    "reboot_timeout_seconds",
+)
+SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
+ROLLOUT = ("name", "window", "until", "plan_hash", "team_id", *ROLLOUT_TERMS)
 #: Names of a reboot, beside the agent and the guest.
 REBOOT = ("reason", "timeout_seconds", "expires_at", "force")
 #: Fields of an investigation, beside the agent and the guest.
@@ -156,6 +184,33 @@ CALLS = {
     "leave team": Call("DELETE", "/api/teams/{team_id}/members/{user_id}", (), (), ("email",)),
     "team key": _get("/api/teams/{team_id}/ssh-key", reads=("public_key", "fingerprint")),
     "move agent": Call("PUT", "/api/agents/{agent_id}/team", (), ("team_id", "cluster"), ("agent_ids",)),
+    "windows": _list("/api/windows", "name", reads=("id", "team_id", *WINDOW)),
+    "window": _get("/api/windows/{window_id}", reads=("current",)),
+    "check window": _post("/api/windows/preview", *WINDOW, "team_id"),
+    "preview window": _get("/api/windows/{window_id}/preview", "count", reads=("occurrences",)),
+    "add window": _post("/api/windows", *WINDOW, "team_id"),
+    "change window": Call("PUT", "/api/windows/{window_id}", (), (*WINDOW, "team_id"), ()),
+    "remove window": Call("DELETE", "/api/windows/{window_id}", (), (), ()),
+    "schedules": _list("/api/schedules", "name", reads=("id", "team_id", "state", "paused_until", *SCHEDULE)),
+    "schedule runs": _list("/api/schedules/{schedule_id}/runs"),
+    "add schedule": Call("POST", "/api/schedules", ("dry",), (*SCHEDULE, "team_id"), ("id", "window_id")),
+    "change schedule": Call("PUT", "/api/schedules/{schedule_id}", ("dry",), (*SCHEDULE, "team_id"), SCHEDULE),
+    "pause schedule": _post("/api/schedules/{schedule_id}/pause", "until"),
+    "resume schedule": _post("/api/schedules/{schedule_id}/resume"),
+    "remove schedule": Call("DELETE", "/api/schedules/{schedule_id}", (), (), ()),
+    "rollouts": _list("/api/rollouts", "name", "state", "schedule_id", reads=("id", "name", "team_id")),
+    "rollout": _get(
+        "/api/rollouts/{rollout_id}", reads=("state", "outcome", "reason", "request", "actions", "approvals")
+    ),
+    "rollout plan": _get("/api/rollouts/{rollout_id}/plan"),
+    "rollout targets": _list("/api/rollouts/{rollout_id}/targets"),
+    "plan rollout": _post("/api/rollouts/plan", *ROLLOUT, reads=("hash",)),
+    "start rollout": _post("/api/rollouts", *ROLLOUT),
+    "approve rollout": _post("/api/rollouts/{rollout_id}/approve", "plan_hash"),
+    "pause rollout": _post("/api/rollouts/{rollout_id}/pause"),
+    "resume rollout": _post("/api/rollouts/{rollout_id}/resume"),
+    "retry rollout": _post("/api/rollouts/{rollout_id}/retry"),
+    "abort rollout": _post("/api/rollouts/{rollout_id}/abort"),
     "report play": _post("/api/play-reports", *PLAY, reads=("id",)),
     "end exception": Call("DELETE", "/api/package-exceptions/{exception_id}", (), (), ("id",)),
 }

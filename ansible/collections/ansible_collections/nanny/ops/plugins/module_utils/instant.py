@@ -14,6 +14,14 @@ def same_instant(one, other):
     return one == other or _read(one) == _read(other)
 
 
+def upcoming(text):
+    """Return a time in UTC, empty if it has passed; a text that is no time is returned as it is."""
+    found = _read(text)
+    if isinstance(found, str):
+        return found
+    return found.isoformat() if found > datetime.now(timezone.utc) else ""
+
+
 def _read(text):
     try:
         found = datetime.fromisoformat(text.strip().upper().replace("Z", "+00:00"))

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
+from ansible_collections.nanny.ops.plugins.module_utils.definition import given
 
 OPEN = ("pending", "delivered", "running", "in_progress")
 GOOD = ("ok", "nothing_to_do")
@@ -26,20 +27,11 @@ def agent_of(plane, agent_id, hostname):
 
 def body_of(options, names, agent_id):
     """Return the request for an order: what was given of ``names``, for an agent and its guest."""
-    body = {name: _given(options[name]) for name in names if options[name] is not None}
+    body = {name: given(options[name]) for name in names if options[name] is not None}
     body["agent_id"] = agent_id
     if options["vmid"] is not None:
         body["vmid"] = options["vmid"]
     return body
-
-
-def _given(value):
-    """Return a value without the suboptions that were not given."""
-    if isinstance(value, list):
-        return [_given(one) for one in value]
-    if isinstance(value, dict):
-        return {name: one for name, one in value.items() if one is not None}
-    return value
 
 
 def wait(ask, is_over, timeout, clock, sleep, interval=2.0, longest=15.0):

@@ -1,0 +1,202 @@
+#!/usr/bin/python
+# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plan, start and control rollouts."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+---
+module: rollout
+short_description: Plan, start and control rollouts
+version_added: 0.2.0
+description:
+  - A rollout patches many targets ring by ring, and halts when a ring fails.
+  - A name is started once. To patch again, use a new name, such as one with the month in it.
+author:
+  - The authors of nanny-ops (@nanny-ops)
+extends_documentation_fragment:
+  - nanny.ops.control_plane
+  - nanny.ops.control_plane.CHANGES
+  - nanny.ops.patch
+  - nanny.ops.rollout
+options:
+  name:
+    description: The name of the rollout; of several with this name the newest counts.
+    type: str
+  rollout_id:
+    description: An existing rollout, instead of O(name).
+    type: str
+  state:
+    description:
+      - V(planned) only returns the plan.
+      - V(started) starts it unless it exists, and fails if it exists with other options.
+      - V(approved) approves the plan with O(plan_hash).
+      - V(resumed) continues a paused or halted rollout and accepts its failures.
+      - V(retried) repeats the failed targets of a halted rollout.
+    type: str
+    choices: [planned, started, approved, paused, resumed, retried, aborted]
+    default: started
+  window:
+    description: The name or ID of the window in which it runs.
+    type: str
+  until:
+    description: Instead of O(window), the time in ISO 8601 until which it runs.
+    type: str
+  plan_hash:
+    description: Start or approve only the plan with this hash.
+    type: str
+  wait:
+    description: Wait until it ends, halts or is paused, and fail unless that is a success or the wanted O(state).
+    type: bool
+    default: false
+  wait_timeout:
+    description: Seconds after which waiting fails; the rollout goes on.
+    type: int
+    default: 14400
+"""
+
+EXAMPLES = r"""
+---
+- name: Patch the web servers once this month
+  nanny.ops.rollout:
+    name: "web-{{ now(fmt='%Y-%m') }}"
+    select:
+      tags: [web]
+    rings:
+      - percent: 10
+        bake_seconds: 600
+    wait: true
+
+- name: Stop a rollout
+  nanny.ops.rollout:
+    name: web-2027-01
+    state: aborted
+"""
+
+RETURN = r"""
+---
+rollout:
+  description: The rollout with its C(state), C(outcome), C(rings) and C(counts); none if there is none.
+  type: dict
+  returned: success
+  sample: {"name": "web-2027-01", "state": "completed", "outcome": "ok"}
+plan:
+  description: The plan with its C(hash) and the targets of its C(rings).
+  type: dict
+  returned: for O(state=planned), and in check mode for a new rollout
+  sample: {"estimate_seconds": 1800}
+"""
+
+import time
+import uuid
+
+from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
+from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
+from ansible_collections.nanny.ops.plugins.module_utils.definition import covers, find, outcome
+from ansible_collections.nanny.ops.plugins.module_utils.order import wait
+from ansible_collections.nanny.ops.plugins.module_utils.rollout import ROLLOUT_SPEC, request_of
+
+SPEC = {
+    **ROLLOUT_SPEC,
+    "name": {"type": "str"},
+    "rollout_id": {"type": "str"},
+    "state": {
+        "type": "str",
+        "choices": ["planned", "started", "approved", "paused", "resumed", "retried", "aborted"],
+        "default": "started",
+    },
+    "window": {"type": "str"},
+    "until": {"type": "str"},
+    "plan_hash": {"type": "str"},
+    "wait": {"type": "bool", "default": False},
+    "wait_timeout": {"type": "int", "default": 14400},
+}
+WORKING = ("waiting", "running", "baking")
+#: For each wanted state the call, and the states in which it has something to do.
+ACTIONS = {
+    "approved": ("approve rollout", ("awaiting_approval",)),
+    "paused": ("pause rollout", ("awaiting_approval", *WORKING)),
+    "resumed": ("resume rollout", ("paused", "halted")),
+    "retried": ("retry rollout", ("halted",)),
+    "aborted": ("abort rollout", ("awaiting_approval", "paused", "halted", *WORKING)),
+}
+AT_REST = ("paused", "halted", "completed", "aborted", "expired")
+
+
+def work(module, plane):
+    """Bring the rollout into the wanted state."""
+    options = module.params
+    body = request_of(options, "name", "window", "until", "plan_hash")
+    if options["state"] == "planned":
+        return outcome({}, {}, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
+    if options["rollout_id"]:
+        rollout = plane.ask("rollout", rollout_id=options["rollout_id"])
+    else:
+        rollout = find(plane, "rollouts", options["name"], options["team"])
+    result = _start(module, plane, rollout, body) if options["state"] == "started" else _act(module, plane, rollout)
+    if options["wait"] and result["rollout"] and not module.check_mode:
+        _wait(module, plane, result)
+    return result
+
+
+def _start(module, plane, rollout, body):
+    if rollout:
+        compared = () if module.params["rollout_id"] else sorted(set(body) - {"team_id", "plan_hash", "until"})
+        other = [name for name in compared if not covers(rollout["request"][name], body[name])]
+        if other:
+            raise ControlPlaneError("%s has this name and another %s; use a new name." % (rollout["id"], other[0]))
+        return outcome({}, {}, rollout=rollout)
+    if module.check_mode:
+        return outcome({}, body, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
+    return outcome({}, body, rollout=plane.ask("start rollout", body=body, key=str(uuid.uuid4())))
+
+
+def _act(module, plane, rollout):
+    options = module.params
+    call, states = ACTIONS[options["state"]]
+    if not rollout and options["state"] != "aborted":
+        raise ControlPlaneError("There is no rollout named '%s'; start it first." % options["name"])
+    if not rollout or rollout["state"] not in states:
+        return outcome({}, {}, rollout=rollout)
+    if module.check_mode:
+        return outcome(_shown(rollout), dict(_shown(rollout), state=options["state"]), rollout=rollout)
+    body = {"plan_hash": options["plan_hash"]} if options["state"] == "approved" else None
+    changed = plane.ask(call, body=body, rollout_id=rollout["id"])
+    return outcome(_shown(rollout), _shown(changed), rollout=changed)
+
+
+def _shown(rollout):
+    return {"state": rollout["state"], "approvals": [approval["email"] for approval in rollout["approvals"]]}
+
+
+def _wait(module, plane, result):
+    options, key = module.params, result["rollout"]["id"]
+    rollout = result["rollout"] = wait(
+        lambda: plane.ask("rollout", rollout_id=key),
+        lambda found: found["state"] in AT_REST,
+        options["wait_timeout"],
+        plane.clock,
+        time.sleep,
+    )
+    if rollout["state"] not in AT_REST:
+        module.fail_json(msg="%s is still %s at the end of 'wait_timeout'." % (key, rollout["state"]), **result)
+    if options["state"] not in ("paused", "aborted") and rollout["outcome"] not in ("ok", "nothing_to_do"):
+        module.fail_json(
+            msg="%s is %s. %s" % (key, rollout["outcome"] or rollout["state"], rollout["reason"]), **result
+        )
+
+
+def main():
+    """Run as a module."""
+    run(
+        work,
+        SPEC,
+        required_one_of=[("name", "rollout_id")],
+        mutually_exclusive=[("name", "rollout_id"), ("window", "until")],
+        required_if=[("state", "approved", ("plan_hash",)), ("state", "planned", ("name",))],
+    )
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,203 @@
+#!/usr/bin/python
+# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Manage patch schedules."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+---
+module: schedule
+short_description: Manage patch schedules
+version_added: 0.2.0
+description:
+  - A schedule starts a rollout or a node maintenance each time its window opens, and at once if it is open.
+  - The task describes the whole schedule; an option that is left out returns to its default, except O(paused).
+author:
+  - The authors of nanny-ops (@nanny-ops)
+extends_documentation_fragment:
+  - nanny.ops.control_plane
+  - nanny.ops.control_plane.CHANGES
+  - nanny.ops.patch
+  - nanny.ops.rollout
+options:
+  name:
+    description: The name of the schedule, unique in its team.
+    type: str
+    required: true
+  state:
+    description: Whether it exists.
+    type: str
+    choices: [present, absent]
+    default: present
+  description:
+    description: A note for people.
+    type: str
+  window:
+    description: The name or ID of its window; needed for O(state=present).
+    type: str
+  paused:
+    description: Pause or resume it; left as it is unless given.
+    type: bool
+  paused_until:
+    description: Pause it until this time, in ISO 8601; UTC unless it has an offset. A past time changes nothing.
+    type: str
+  offline:
+    description: Let agents open the window while they cannot reach the control plane.
+    type: bool
+  maintenance:
+    description: Drain, patch and refill the selected nodes instead of a rollout; V({}) takes the defaults.
+    type: dict
+    suboptions:
+      parallel:
+        description: Concurrent migrations.
+        type: int
+      restart_containers:
+        description: Move containers by a restart.
+        type: bool
+      with_local_disks:
+        description: Copy disks on local storage.
+        type: bool
+      allow_downtime:
+        description: Let guests stay that cannot move.
+        type: bool
+      wait_seconds:
+        description: The time to wait for a gate.
+        type: int
+      migration_timeout_seconds:
+        description: The time to move the guests of a node.
+        type: int
+"""
+
+EXAMPLES = r"""
+---
+- name: Install security updates on web servers, canaries first
+  nanny.ops.schedule:
+    name: web
+    window: saturday
+    select:
+      tags: [web]
+    security_only: true
+    protect: prefer-snapshot
+    reboot: if-required
+    rings:
+      - tags: [canary]
+        bake_seconds: 1800
+
+- name: Patch the nodes of a cluster
+  nanny.ops.schedule:
+    name: nodes
+    window: sunday
+    select:
+      clusters: [main]
+    reboot: if-required
+    maintenance:
+      restart_containers: true
+"""
+
+RETURN = r"""
+---
+schedule:
+  description: The stored schedule with its C(state), C(next) and C(last_run); none if there is none.
+  type: dict
+  returned: success
+  sample: {"name": "web", "window": "saturday", "state": "active"}
+"""
+
+from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
+from ansible_collections.nanny.ops.plugins.module_utils.calls import SCHEDULE
+from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
+from ansible_collections.nanny.ops.plugins.module_utils.definition import find, outcome
+from ansible_collections.nanny.ops.plugins.module_utils.instant import upcoming
+from ansible_collections.nanny.ops.plugins.module_utils.rollout import ROLLOUT_SPEC, request_of
+
+MAINTENANCE = {
+    "parallel": {"type": "int"},
+    "restart_containers": {"type": "bool"},
+    "with_local_disks": {"type": "bool"},
+    "allow_downtime": {"type": "bool"},
+    "wait_seconds": {"type": "int"},
+    "migration_timeout_seconds": {"type": "int"},
+}
+SPEC = {
+    **ROLLOUT_SPEC,
+    "name": {"type": "str", "required": True},
+    "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
+    "description": {"type": "str"},
+    "window": {"type": "str"},
+    "paused": {"type": "bool"},
+    "paused_until": {"type": "str"},
+    "offline": {"type": "bool"},
+    "maintenance": {"type": "dict", "options": MAINTENANCE},
+}
+NOT_FOUND = 404
+
+
+def work(module, plane):
+    """Create, replace, pause, resume or remove the schedule."""
+    options = module.params
+    schedule = find(plane, "schedules", options["name"], options["team"])
+    paused = _pause_of(schedule)
+    before = dict(_definition(schedule), paused=paused) if schedule else {}
+    if options["state"] == "absent":
+        if schedule and not module.check_mode:
+            plane.ask("remove schedule", schedule_id=schedule["id"])
+        return outcome(before, {}, schedule=None)
+    body = request_of(options, "name", "description", "window", "maintenance", "offline")
+    pause = upcoming(options["paused_until"] or "") or (paused if options["paused"] is None else options["paused"])
+    wanted = _checked(module, plane, schedule, body, pause)
+    if not module.check_mode:
+        # Paused before a change and resumed after it, so that nothing starts in between.
+        if schedule and pause:
+            schedule = _set_pause(plane, schedule, pause)
+        if not schedule or _definition(schedule) != wanted:
+            schedule = _store(plane, schedule, body)
+        schedule = _set_pause(plane, schedule, pause)
+    return outcome(before, dict(wanted, paused=pause), schedule=schedule)
+
+
+def _definition(schedule):
+    return {name: schedule[name] for name in SCHEDULE}
+
+
+def _checked(module, plane, schedule, body, pause):
+    """Return the definition as the control plane would store it."""
+    try:
+        checked = _store(plane, schedule, body, dry=True)
+    except ControlPlaneError as error:
+        if not module.check_mode or error.status != NOT_FOUND:
+            raise
+        module.warn("%s Assuming that an earlier task creates it." % error)
+        return body
+    if pause and not schedule and plane.ask("window", window_id=checked["window_id"])["current"]:
+        raise ControlPlaneError("Its window is open, so a new schedule would run before it is paused; create it later.")
+    return _definition(checked)
+
+
+def _store(plane, schedule, body, dry=False):
+    if schedule:
+        return plane.ask("change schedule", body=body, query={"dry": dry}, schedule_id=schedule["id"])
+    return plane.ask("add schedule", body=body, query={"dry": dry}, repeat=dry)
+
+
+def _pause_of(schedule):
+    """Return False, True for a pause without an end, or the end."""
+    return bool(schedule) and schedule["state"] == "paused" and (upcoming(schedule["paused_until"] or "") or True)
+
+
+def _set_pause(plane, schedule, pause):
+    if pause == _pause_of(schedule):
+        return schedule
+    if not pause:
+        return plane.ask("resume schedule", repeat=True, schedule_id=schedule["id"])
+    body = {"until": "" if pause is True else pause}
+    return plane.ask("pause schedule", body=body, repeat=True, schedule_id=schedule["id"])
+
+
+def main():
+    """Run as a module."""
+    run(work, SPEC, required_if=[("state", "present", ("window",))], mutually_exclusive=[("paused", "paused_until")])
+
+
+if __name__ == "__main__":
+    main()

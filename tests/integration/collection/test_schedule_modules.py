@@ -1,0 +1,91 @@
+"""The modules window, schedule and rollout in real runs: check mode, diff, a second run, and refusals."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from nanny_ops.agent.feature import ANNOUNCED
+from nanny_ops.control.store import agent as agents
+from tests.integration.collection.conftest import Ansible, task
+from tests.integration.control.conftest import Agent, Server
+
+pytestmark = pytest.mark.timeout(600)
+FREEZE = (
+    "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20300107\r\nSUMMARY:Freeze\r\n"
+    "END:VEVENT\r\nEND:VCALENDAR\r\n"
+)
+FAILS = {"ignore_errors": True}
+
+
+@pytest.fixture
+def host(server: Server, enrol: Callable[..., Agent]) -> dict[str, Any]:
+    """Return the options that select a new host."""
+    agent = enrol(platform="debian")
+    server.in_store(lambda tx: agents.change(tx, agent.id, features=list(ANNOUNCED)))
+    return {"select": {"agents": [agent.id]}, "team": "default"}
+
+
+def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> None:
+    window: dict[str, Any] = {"name": "night", "cron": "0 2 1 1 *", "duration_seconds": 3600, "team": "default"}
+    blackouts = {"dates": [{"start": "2031-12-24"}], "calendars": [{"content": FREEZE}]}
+    schedule = {"name": "hosts", "window": "night", **host}
+    more: dict[str, Any] = {"exclude": ["vim"], "rings": [{"percent": 10}], "paused_until": "2099-01-01T02:00+01:00"}
+    run = ansible.play(
+        [
+            task("six fields", "window", check=True, **{**window, "cron": "0 0 2 * * *"}) | FAILS,
+            task("window checked", "window", check=True, **window, blackouts=blackouts),
+            task("schedule checked", "schedule", check=True, **schedule),
+            task("window made", "window", **window, blackouts=blackouts),
+            task("window kept", "window", **window, blackouts=blackouts),
+            task("window changed", "window", check=False, **window),
+            task("schedule made", "schedule", **schedule, **more),
+            task("change checked", "schedule", check=True, **schedule, paused=False),
+            task("schedule kept", "schedule", **schedule, **more),
+            task("schedule changed", "schedule", check=False, **schedule, paused=False),
+            task("windows", "window_info", name="night", preview=2),
+            task("schedules", "schedule_info", name="hosts", runs=1),
+            task("schedule removed", "schedule", name="hosts", state="absent"),
+            task("window removed", "window", name="night", state="absent"),
+            task("window gone", "window", name="night", state="absent"),
+        ],
+        ANSIBLE_PIPELINING="true",
+    )
+    assert run.code == 0, run.said
+    unchanged = ["six fields", "window kept", "schedule kept", "windows", "schedules", "window gone"]
+    assert [told.task for told in run.tasks if not told.changed] == unchanged
+    assert run["six fields"].result["status"] == 422
+    diff = run["window changed"].result["diff"]
+    assert diff["before"].keys() - diff["after"].keys() == {"blackouts"}
+    assert run["schedule made"].result["schedule"]["paused_until"] == "2099-01-01T01:00:00.000Z"
+    assert run["change checked"].result["diff"] == run["schedule changed"].result["diff"]
+    assert len(run["windows"].result["windows"][0]["occurrences"]) == 2
+    (stored,) = run["schedules"].result["schedules"]
+    assert (stored["state"], stored["policy"]["exclude"], stored["runs"]) == ("active", [], [])
+
+
+def test_a_rollout_is_started_once_and_controlled_by_its_name(ansible: Ansible, host: dict[str, Any]) -> None:
+    rollout = {"name": "january", "approvers": 1, "rings": [{"percent": 50}], **host}
+    run = ansible.play(
+        [
+            task("checked", "rollout", check=True, **rollout) | {"register": "checked"},
+            task("started", "rollout", **rollout),
+            task("kept", "rollout", **rollout),
+            task("other", "rollout", **rollout, security_only=True) | FAILS,
+            task("approved", "rollout", name="january", state="approved", plan_hash="{{ checked.plan.hash }}"),
+            task("paused", "rollout", check=False, name="january", state="paused"),
+            task("waited", "rollout", **rollout, wait=True) | FAILS,
+            task("resumed", "rollout", name="january", state="resumed"),
+            task("aborted", "rollout", name="january", state="aborted", wait=True),
+            task("aborted before", "rollout", name="january", state="aborted"),
+            task("shown", "rollout_info", name="january", details=True),
+        ],
+        ANSIBLE_PIPELINING="true",
+    )
+    assert run.code == 0, run.said
+    assert run.changes() == ["checked", "started", "approved", "paused", "resumed", "aborted"]
+    assert "another policy; use a new name" in run["other"].result["msg"]
+    assert run["paused"].result["diff"]["after"]["state"] == "paused"
+    assert "is paused" in run["waited"].result["msg"]
+    (shown,) = run["shown"].result["rollouts"]
+    assert (shown["state"], len(shown["targets"])) == ("aborted", 1)
