@@ -12,8 +12,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
-from _figures import Figure, show
-
+from benchmarks._figures import Figure, show
 from nanny_ops.control.app import prepare
 from nanny_ops.control.services import occurrence, schedule, schedule_run, schedule_tick, window
 from nanny_ops.control.services.principal import Person

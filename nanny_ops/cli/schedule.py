@@ -50,6 +50,8 @@ def add(
     """Create a schedule; it runs at once if its window is open."""
     own = _given(name=schedule, window=window, description=description, offline=offline)
     request = to_terms(given) | own | {"maintenance": schedule_option.to_maintenance(None, _typed(context))}
+    if not (request["select"] or request["all"]):
+        raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
     with connect() as client:
         show_schedule(client.add_schedule(request), as_json=as_json)
 

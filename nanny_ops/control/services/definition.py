@@ -16,8 +16,6 @@ from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
 
 T = TypeVar("T", bound=Window | Schedule)
-#: A name is a segment of an address, and these segments are routes.
-RESERVED = frozenset({"calendar", "calendar.ics", "preview"})
 
 
 @dataclass(frozen=True)
@@ -26,6 +24,8 @@ class Definitions(Generic[T]):
 
     noun: str
     find: Callable[[Tx, str, Collection[str]], list[T]]
+    #: A name is a segment of an address, and these segments are routes.
+    reserved: Collection[str] = ()
 
     def get(self, tx: Tx, teams: Collection[str], key: str) -> T:
         """Return one by its ID or name. Raises NotFound, and ValidationFailed if several teams have the name."""
@@ -53,7 +53,7 @@ class Definitions(Generic[T]):
             raise ValidationFailed(sentence, field="name")
         if "\0" in description:
             raise ValidationFailed("description: remove the NUL character.", field="description")
-        if name in RESERVED:
+        if name in self.reserved:
             raise ValidationFailed(f"name: '{name}' is reserved; choose another.", field="name")
         if any(old is None or other.id != old.id for other in self.find(tx, name, [team_id])):
             raise Conflict(f"There is a {self.noun} '{name}' already; change it, or choose another name.")

@@ -44,7 +44,10 @@ def expand(content: str, summary: str, zone: ZoneInfo, since: datetime, until: d
 
 
 def _parse(content: str) -> list[Any]:
-    text = plain(content).strip()
+    text = re.sub(r"\n[ \t]", "", plain(content).strip())
+    # Exchange writes "BYDAY=MO, TU", and some exports have an EXDATE without a date.
+    text = re.sub(r"(?m)^RRULE:.*", lambda rule: rule[0].replace(" ", ""), text)
+    text = re.sub(r"(?m)^EXDATE[^:\n]*:\n", "", text)
     if not re.match(r"BEGIN:VCALENDAR\s", text, re.IGNORECASE):
         raise ValidationFailed("it does not begin with BEGIN:VCALENDAR; use the calendar's export or address for iCal.")
     if not text.upper().endswith("END:VCALENDAR"):
@@ -62,6 +65,8 @@ def _check(event: Any) -> None:
     broken = [name for name, _ in event.errors if name in TIMES] or ([] if "DTSTART" in event else ["DTSTART"])
     if broken:
         raise ValidationFailed(f"the event {title} has no valid {broken[0]}; correct or delete it.")
+    if any({"SECONDLY", "MINUTELY"}.intersection(rule.get("FREQ", ())) for rule in event.rrules):
+        raise ValidationFailed(f"the event {title} repeats by the second or minute; let it repeat hourly at most.")
     for value in (event[name] for name in ("DTSTART", "DTEND") if name in event):
         if "TZID" in value.params and isinstance(value.dt, datetime) and value.dt.tzinfo is None:
             raise ValidationFailed(

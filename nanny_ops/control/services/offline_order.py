@@ -33,8 +33,13 @@ class Draft(NamedTuple):
     needs: int
 
 
-def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> Iterator[Draft]:
-    """Yield an order for each target that needs no coordination: it is in no service and no unfinished rollout."""
+def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> list[Draft]:
+    """Return an order for each target that needs no coordination: it is in no service and no unfinished rollout."""
+    with tx.together():  # nothing is written, but scripts and policies are read only once
+        return list(_drafts(tx, schedule, now, agent_id))
+
+
+def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterator[Draft]:
     targets = [
         target
         for target in schedule_terms.choose(tx, schedule).targets
@@ -60,7 +65,7 @@ def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> Ite
 
 def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.Place]:
     """Place the orders that agents hold for a run; return their targets, with those that agents have reported."""
-    held = _held(tx, run)
+    held = store.having(tx, schedule_id=schedule.id, occurrence=run.occurrence)
     done = {item.place for item in held if order_store.find(tx, item.id)}
     ids = {(item.agent_id, item.place): item.id for item in held if item.place not in done}
     for draft in drafts(tx, schedule, now) if ids and schedule.offline else ():
@@ -70,20 +75,11 @@ def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.P
     return {(scope, target) for scope, _, target in (key.partition("/") for key in done)}
 
 
-def placed(tx: Tx, run: Run) -> list[Operation]:
-    """Return the orders of a run that were placed or reported."""
-    return [order for item in _held(tx, run) if (order := order_store.get(tx, item.id, "patch", [item.team_id]))]
-
-
 def stop(tx: Tx, run: Run, reason: str, now: datetime) -> int:
     """Withdraw the orders of a run that have not begun; return the number of those that run."""
-    orders = placed(tx, run)
+    orders = store.open_orders(tx, run)
     for order in orders:
         if order.status in UNBEGUN:
             # Not cancelled: that would interrupt one that its agent has started without the control plane.
             operations.move(tx, order, Status.EXPIRED, now, outcome="expired", reason=reason)
     return sum(order.status == Status.RUNNING for order in orders)
-
-
-def _held(tx: Tx, run: Run) -> list[store.OfflineOrder]:
-    return [] if run.occurrence is None else store.having(tx, schedule_id=run.schedule_id, occurrence=run.occurrence)

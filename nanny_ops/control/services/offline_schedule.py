@@ -108,7 +108,7 @@ def _advance_if_due(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
 def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iterator[OfflineOrder]:
     """Yield the agent's open orders of the current run, and new ones for the next occurrences."""
     schedule = _advance_if_due(tx, schedule, now)
-    drafts = list(offline_order.drafts(tx, schedule, now, agent.id))
+    drafts = offline_order.drafts(tx, schedule, now, agent.id)
     if (run := runs.get_open(tx, schedule.id)) is not None and run.occurrence is not None:
         for held in store.having(tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence):
             if (order := order_store.find(tx, held.id)) is not None and order.status in OPEN:

@@ -139,7 +139,7 @@ def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: 
         raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its orders'} to end.")
     blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
     if blackout is not None and not request.force:
-        raise Conflict(f"{blackout.reason} Force the run to start it nevertheless.")
+        raise Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
     manual = replace(schedule_run.new_run(schedule, span, "open"), occurrence=None)
     schedule = schedule_run.open_run(tx, schedule, manual, now)
     if (run := runs.get_open(tx, schedule.id)) is not None and run.state != "open":

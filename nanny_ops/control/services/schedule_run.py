@@ -14,7 +14,7 @@ from nanny_ops.control.store.schedule import Schedule
 from nanny_ops.control.store.schedule_run import Run
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
 
-SCHEDULES = definition.Definitions("schedule", store.find)
+SCHEDULES = definition.Definitions("schedule", store.find, reserved=("calendar", "calendar.ics"))
 #: Occurrences that are recorded after an outage, at most.
 MOST_MISSED = 100
 MISSED = "No control plane ran while the window was open, or the clock jumped over it."

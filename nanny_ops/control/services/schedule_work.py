@@ -1,6 +1,5 @@
 """The work of a schedule: its rollout, its node maintenance, or the orders that its agents hold."""
 
-from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -9,6 +8,7 @@ from typing import NamedTuple
 from nanny_ops.control.services import maintenance, offline_order, rollout, rollout_plan, schedule_terms
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.rollout_state import Run as RolloutRun
+from nanny_ops.control.store import offline_schedule as offline_store
 from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import rollout as rollouts
 from nanny_ops.control.store import schedule as store
@@ -115,15 +115,15 @@ def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
     order = _unfinished(tx, schedule)
     if order is not None and _state(tx, order) not in STOPPED:
         return order.status == Status.PENDING or _state(tx, order) != "waiting"
-    return any(order.status in OPEN for order in offline_order.placed(tx, run))
+    return bool(offline_store.open_orders(tx, run))
 
 
 def result(tx: Tx, run: Run) -> str:
     """Return the state of a run's work or its outcome, and counts of the orders that agents held."""
     order = operations.find(tx, run.order_id) if run.order_id else None
-    counts = Counter(item.outcome or item.status for item in offline_order.placed(tx, run))
+    counts = offline_store.count_orders(tx, run)
     words = [] if order is None else [order.outcome or _state(tx, order)]
-    return ", ".join([*words, *(f"{number} {word}" for word, number in sorted(counts.items()))])
+    return ", ".join([*words, *(f"{number} {word}" for word, number in counts.items())])
 
 
 def order_ids(run: Run) -> dict[str, str]:

@@ -4,10 +4,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import delete, insert, select
+from sqlalchemy import ColumnElement, delete, func, insert, select
 
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.store.schedule_run import Run
 from nanny_ops.control.store.schedule_tables import offline_orders as rows
+from nanny_ops.control.store.tables import operations
+from nanny_ops.protocol.operation import OPEN
 
 
 @dataclass(frozen=True)
@@ -33,3 +37,20 @@ def having(tx: Tx, **values: Any) -> list[OfflineOrder]:
     """Return the orders with these values of columns."""
     query = select(rows).filter_by(**values).order_by(rows.c.place)
     return [OfflineOrder(**row._mapping) for row in tx.connection.execute(query)]
+
+
+def open_orders(tx: Tx, run: Run) -> list[Operation]:
+    """Return and lock the orders of a run that were placed or reported and have not ended."""
+    query = select(operations).where(_of_run(run), operations.c.status.in_(OPEN)).order_by(operations.c.id)
+    return [Operation(**row._mapping) for row in tx.connection.execute(tx.held(query))]
+
+
+def count_orders(tx: Tx, run: Run) -> dict[str, int]:
+    """Return the number of a run's orders by outcome, and of open ones by status."""
+    word = func.coalesce(operations.c.outcome, operations.c.status)
+    query = select(word, func.count()).where(_of_run(run)).group_by(word).order_by(word)
+    return {row[0]: row[1] for row in tx.connection.execute(query)}
+
+
+def _of_run(run: Run) -> ColumnElement[bool]:
+    return operations.c.id.in_(select(rows.c.id).filter_by(schedule_id=run.schedule_id, occurrence=run.occurrence))

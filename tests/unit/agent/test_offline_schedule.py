@@ -58,7 +58,7 @@ class Node:
         """Let the control plane open the window, and return the orders that it sends."""
         self.now += timedelta(minutes=5)
         self.control.database.write_now(lambda tx: schedule_run.advance_due(tx, self.now))
-        return tuple(item["record"] for item in self.api.get("/api/agent/operations").json()["items"])
+        return tuple(item["record"] for item in self.api.get("/api/agent/a1/operations").json()["items"])
 
     def last_run(self) -> tuple[str, str]:
         run = self.api.get("/api/schedules/web").json()["last_run"]

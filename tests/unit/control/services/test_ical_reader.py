@@ -60,6 +60,11 @@ def test_deleted_moved_and_cancelled_instances() -> None:
     assert times(content, "patch") == ["02-01 02:00-03:00", "02-03 05:00-07:00"]
 
 
+def test_spaces_in_a_rule_and_an_empty_exdate() -> None:
+    event = "DTSTART:20260202T020000Z|DURATION:PT1H|RRULE:FREQ=WEEKLY;COUNT=2;BYDAY=MO, WE|EXDATE;VALUE=DATE:"
+    assert times(calendar(event)) == ["02-02 02:00-03:00", "02-04 02:00-03:00"]
+
+
 def test_whole_days_and_floating_times_are_in_the_zone_of_the_window() -> None:
     content = calendar("DTSTART;VALUE=DATE:20260202", "UID:2|DTSTART:20260205T100000|DTEND:20260205T110000")
     assert times(content) == ["02-01 15:00-15:00", "02-05 01:00-02:00"]
@@ -71,6 +76,7 @@ def test_whole_days_and_floating_times_are_in_the_zone_of_the_window() -> None:
         ("<html>Sign in</html>", "BEGIN:VCALENDAR"),
         (calendar("DTSTART:20260201T020000Z")[:-20], "cut off"),
         (calendar("DTSTART;TZID=Office:20260201T020000"), "'Office', which the file does not define"),
+        (calendar("DTSTART:20260201T020000Z|RRULE:FREQ=SECONDLY"), "hourly at most"),
         (calendar("SUMMARY:Patch"), "'Patch' has no valid DTSTART"),
         (calendar("DTSTART:20260201T020000Z|DTEND:soon"), "no valid DTEND"),
         (calendar("DTSTART:20260201T020000Z|RRULE:FREQ=HOURLY;COUNT=5001"), "may have 5000"),

@@ -17,7 +17,7 @@ from tests.unit.control.services.schedule_site import ScheduledFleet, night, win
 __all__ = ["night"]
 
 
-@pytest.mark.parametrize("name", ["a/b", "..", "night ", "a\0", "a\nb", "preview"])
+@pytest.mark.parametrize("name", ["a/b", "..", "night ", "a\0", "a\nb"])
 def test_invalid_names(night: ScheduledFleet, name: str) -> None:
     with pytest.raises(ValidationFailed, match="name: "):
         night.call(window.create, window_request(name=name))
@@ -34,6 +34,11 @@ def test_invalid_names(night: ScheduledFleet, name: str) -> None:
 def test_rights(night: ScheduledFleet, rights: dict[str, Any], error: type[Exception]) -> None:
     with pytest.raises(error):
         night.database.write_now(lambda tx: window.remove(tx, replace(PERSON, **rights), "night", night.now))
+
+
+def test_a_schedule_cannot_have_the_name_of_a_route(night: ScheduledFleet) -> None:
+    with pytest.raises(ValidationFailed, match="reserved"):
+        night.add(name="calendar")
 
 
 def test_life_of_a_window(night: ScheduledFleet, now: datetime) -> None:
