@@ -50,6 +50,8 @@ class Performer:
 
 
 JOBS: dict[str, Performer] = {
+    "generation": Performer("nanny_ops.control.assistant.generation", 2),
+    "synthetic": Performer("nanny_ops.control.services.synthetic", 2),
     "run": Performer("nanny_ops.control.assistant.run", 16),
 }
 

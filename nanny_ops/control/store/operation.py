@@ -14,7 +14,7 @@ from nanny_ops.protocol.operation import OPEN, AnyKind
 #: The expiry of orders that do not expire: the year 9999.
 NEVER = 253_370_764_800_000_000
 #: What ids begin with, for kinds where that is not their name.
-ID_PREFIXES = {"investigation": "inv", "playbook": "run"}
+ID_PREFIXES = {"generation": "gen", "synthetic": "synth", "investigation": "inv", "playbook": "run"}
 #: Built once: on the path of every order the building of a statement costs more than its execution.
 ADD = insert(operations)
 OPEN_OF = (

@@ -1,0 +1,69 @@
+"""Generated documents and sample logs; a job and its file are visible only to the person who ordered them."""
+
+import asyncio
+from typing import Annotated, Any
+
+from fastapi import APIRouter
+from fastapi.responses import FileResponse
+
+from nanny_ops.control.api.access import INVALID_IS_400, AsUser
+from nanny_ops.control.api.envelope import Envelope, Slice, slicing
+from nanny_ops.control.api.state import Control, outputs_of
+from nanny_ops.control.services import generation as service
+from nanny_ops.control.store import generation as store
+from nanny_ops.protocol.generation import ContentRequest, GeneratedContent, GenerationJob, GenerationStarted, LogRequest
+
+router = APIRouter(prefix="/api/generation", tags=["generation"])
+MEDIA_TYPES = {".md": "text/markdown", ".yml": "application/yaml", ".jsonl": "application/x-ndjson"}
+FILE: dict[int | str, dict[str, Any]] = {
+    200: {"content": {name: {"schema": {"type": "string"}} for name in MEDIA_TYPES.values()}}
+}
+
+
+@router.post("/content", status_code=202, dependencies=[INVALID_IS_400])
+async def generate_content(body: ContentRequest, who: AsUser, control: Control) -> GenerationStarted:
+    """Start a job that writes a report, a runbook or a playbook draft. Needs the role operator."""
+    order = await control.database.write(lambda tx: service.start_content(tx, who, body, control.clock()))
+    return GenerationStarted(job_id=order.id, message="Content generation job started.")
+
+
+@router.post("/logs", status_code=202, dependencies=[INVALID_IS_400])
+async def generate_logs(body: LogRequest, who: AsUser, control: Control) -> GenerationStarted:
+    """Start a job that writes a sample log as JSON lines. Needs the role operator."""
+    order = await control.database.write(lambda tx: service.start_logs(tx, who, body, control.clock()))
+    return GenerationStarted(job_id=order.id, message="Synthetic log generation job started.")
+
+
+@router.get("/content")
+async def list_generated_content(
+    who: AsUser, control: Control, page: Annotated[Slice, slicing(usual=100, most=1000)]
+) -> list[GeneratedContent] | Envelope[GeneratedContent]:
+    """List your generated files, newest first."""
+    found, total = await control.database.read(lambda tx: store.kept(tx, who.teams, who.id, page.limit, page.offset))
+    files = [
+        GeneratedContent(corpus_id=order.id, path=result.output_path, download_url=result.download_url)
+        for order in found
+        if (result := service.result_of(order))
+    ]
+    return page.of(files, total)
+
+
+@router.get("/jobs/{job_id}")
+async def get_generation_job(job_id: str, who: AsUser, control: Control) -> GenerationJob:
+    """Show a job's progress and result."""
+    return service.to_response(await control.database.read(lambda tx: service.own(tx, who, job_id)))
+
+
+@router.get("/jobs/{job_id}/download", response_class=FileResponse, responses=FILE)
+async def download_generated_file(job_id: str, who: AsUser, control: Control) -> FileResponse:
+    """Download the file of a completed job."""
+    path = await control.database.read(lambda tx: service.file_of(tx, who, job_id, control.settings.data_dir))
+    return FileResponse(path, media_type=MEDIA_TYPES[path.suffix], filename=path.name)
+
+
+@router.delete("/jobs/{job_id}")
+async def delete_generated_file(job_id: str, who: AsUser, control: Control) -> GenerationJob:
+    """Cancel a job if it has not ended, and delete its file."""
+    order = await control.database.write(lambda tx: service.discard(tx, who, job_id, control.clock()))
+    await asyncio.to_thread(outputs_of(control).forget, order.id)
+    return service.to_response(order)

@@ -1,0 +1,49 @@
+"""References that messages name with ``@name``."""
+
+from typing import Annotated
+
+from fastapi import APIRouter
+
+from nanny_ops.control.api.access import INVALID_IS_400, AsUser
+from nanny_ops.control.api.envelope import Envelope, Slice, slicing
+from nanny_ops.control.api.state import Control
+from nanny_ops.control.services import reference as service
+from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
+
+router = APIRouter(prefix="/api/references", tags=["references"])
+
+
+@router.get("")
+async def list_references(
+    who: AsUser, control: Control, page: Annotated[Slice, slicing(usual=1000, most=1000)]
+) -> ReferenceList | Envelope[Reference]:
+    """List the built-in references, then the saved ones."""
+    rows = await control.database.read(lambda tx: service.every(tx, who))
+    found = page.of(rows[page.offset : page.offset + page.limit], len(rows))
+    if isinstance(found, Envelope):
+        return found
+    return ReferenceList(references=found, total=len(rows), limit=page.limit, offset=page.offset)
+
+
+@router.post("", dependencies=[INVALID_IS_400])
+async def create_reference(body: ReferenceRequest, who: AsUser, control: Control) -> Reference:
+    """Save a reference. Needs the role operator."""
+    return await control.database.write(lambda tx: service.create(tx, who, body, control.clock()))
+
+
+@router.get("/{reference_id}")
+async def get_reference(reference_id: int, who: AsUser, control: Control) -> Reference:
+    """Show a reference."""
+    return await control.database.read(lambda tx: service.visible(tx, who, reference_id))
+
+
+@router.put("/{reference_id}", dependencies=[INVALID_IS_400])
+async def change_reference(reference_id: int, body: ReferenceChange, who: AsUser, control: Control) -> Reference:
+    """Change a saved reference. Needs the role operator."""
+    return await control.database.write(lambda tx: service.change(tx, who, reference_id, body, control.clock()))
+
+
+@router.delete("/{reference_id}")
+async def delete_reference(reference_id: int, who: AsUser, control: Control) -> Reference:
+    """Delete a saved reference. Needs the role operator."""
+    return await control.database.write(lambda tx: service.remove(tx, who, reference_id, control.clock()))

@@ -1,0 +1,48 @@
+"""Synthetic telemetry: generate, follow, preview."""
+
+from typing import Annotated
+
+from fastapi import APIRouter, Query
+
+from nanny_ops.control.api.access import INVALID_IS_400, AsUser
+from nanny_ops.control.api.state import Control
+from nanny_ops.control.services import corpus_builtin, generation
+from nanny_ops.control.services import synthetic as service
+from nanny_ops.protocol.synthetic import SyntheticPreview, SyntheticRequest, SyntheticStarted, SyntheticStatus
+
+router = APIRouter(prefix="/api/synthetic", tags=["synthetic data"])
+
+
+@router.post("/generate", dependencies=[INVALID_IS_400])
+async def generate_synthetic_data(body: SyntheticRequest, who: AsUser, control: Control) -> SyntheticStarted:
+    """Start a job that writes telemetry as JSON lines. Needs the role operator."""
+    if body.corpus_id:
+        await corpus_builtin.refresh(control.database, who.teams, control.clock())
+    return await control.database.write(lambda tx: service.start(tx, who, body, control.clock()))
+
+
+@router.get("/status/{job_id}")
+async def get_synthetic_job(job_id: str, who: AsUser, control: Control) -> SyntheticStatus:
+    """Show the progress of your job, and once it has completed its file and the injected faults."""
+    return await control.database.read(lambda tx: service.to_status(generation.own(tx, who, job_id, service.KIND.name)))
+
+
+@router.post("/cancel/{job_id}")
+async def cancel_synthetic_job(job_id: str, who: AsUser, control: Control) -> SyntheticStatus:
+    """Cancel your job."""
+    return service.to_status(await control.database.write(lambda tx: service.cancel(tx, who, job_id, control.clock())))
+
+
+@router.get("/preview")
+async def preview_synthetic_data(
+    who: AsUser,
+    control: Control,
+    workload_type: Annotated[str, Query(min_length=1, max_length=64)],
+    sample_size: Annotated[int, Query(ge=1, le=100)] = 10,
+    corpus_id: Annotated[str, Query(max_length=200)] = "",
+) -> SyntheticPreview:
+    """Show samples from the same generator, without storing them."""
+    now = control.clock()
+    if corpus_id:
+        await corpus_builtin.refresh(control.database, who.teams, now)
+    return await control.database.read(lambda tx: service.preview(tx, who, workload_type, sample_size, corpus_id, now))
