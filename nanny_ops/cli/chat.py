@@ -23,7 +23,7 @@ from nanny_ops.protocol.clock import stamp_micros
 from nanny_ops.protocol.run import AgentAnswer, PendingAction
 
 single = Noun()
-app = Noun("Talk to the assistant; without a command, start a conversation.")
+app = Noun("Talk to the assistant; without a command, start a conversation.", subcommand_metavar="[COMMAND [ARGS]...]")
 #: Characters of a thread's id, and of its short form; threads among which a short form is looked up.
 WHOLE, SHORT, SEARCHED = 39, 15, 1000
 #: Bytes that are read from a pipe at most.
@@ -192,10 +192,13 @@ def deny(run: RunId, steps: Steps = None, reason: Reason = "", as_json: AsJson =
 
 def _answer(client: Client, question: str, thread_id: str) -> AgentAnswer:
     """Return the answer to a question; Ctrl-C cancels its run."""
+    if question != question.encode(errors="replace").decode():
+        raise SettingsError("The question is not UTF-8; check the encoding of your terminal.")
     run = client.start_run(question, thread_id)
     events = client.run_events(run.run_id, lambda why, wait: view.note(f"Reconnecting in {wait:.0f} s: {why}"))
     try:
-        return client.answer(run, view.with_progress(events))
+        with contextlib.closing(view.with_progress(events)) as shown:
+            return client.answer(run, shown)
     except KeyboardInterrupt:
         with contextlib.suppress(Conflict):
             client.stop_run(run.run_id)

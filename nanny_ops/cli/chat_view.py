@@ -2,7 +2,7 @@
 
 import sys
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 
 import typer
 
@@ -32,7 +32,7 @@ def show_markdown(text: str) -> None:
     Console().print(markdown)
 
 
-def with_progress(events: Iterator[RunLogEntry]) -> Iterator[RunLogEntry]:
+def with_progress(events: Iterator[RunLogEntry]) -> Generator[RunLogEntry, None, None]:
     """Pass events on, and show the current step or tool on one line of a terminal."""
     try:
         for event in events:

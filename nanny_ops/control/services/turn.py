@@ -129,14 +129,16 @@ def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings,
 def _target(thread: Thread) -> str:
     """Return the target that makes the runs of a thread, or of all threads of a chat, follow each other."""
     name = f"{thread.owner_id} {thread.chat_id}" if thread.chat_id else thread.id
-    return f"thread:{hashlib.sha256(name.encode()).hexdigest()[:16]}"
+    # Without a colon, after which clients expect the number of a guest.
+    return f"thread-{hashlib.sha256(name.encode()).hexdigest()[:16]}"
 
 
 def _first_state(question: Question, references: Sequence[dict[str, Any]]) -> dict[str, Any]:
-    has_context = question.context.strip() not in {"", question.text.strip()}
+    # Context is material, like a reference; read as part of the question it would select other tools.
+    context = {} if question.context.strip() in {"", question.text.strip()} else {"user_request": question.context}
     return {
-        "question": f"{question.text}\n{question.context}" if has_context else question.text,
-        "references": {item["name"]: item["content"] for item in references},
+        "question": question.text,
+        "references": {item["name"]: item["content"] for item in references} | context,
         "calls": question.calls,
         "results": {"triage": asdict(Triage(reply=NEW_REPLY, confidence_score=1.0))} if question.restarts_chat else {},
     }
