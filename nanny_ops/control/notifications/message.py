@@ -25,14 +25,15 @@ LINE, LISTED = 500, 30
 OMITTED = frozenset({"reason", "outcome", "status", "state", "target", "agent_id", "schedule_id", "run_id", "batch_id"})
 
 
-def of_event(event: Event) -> Notification:
+def of_event(tx: Tx, event: Event) -> Notification:
     """Return the message about a fleet event."""
     record = event.payload["record"]
     detail = record["detail"]
     what = " ".join(filter(None, [record["kind"], detail.get("outcome") and f"({detail['outcome']})"]))
     facts = {"cluster": record["cluster_name"], "object": record["object"], **detail, "time": record["at"]}
     lines = [f"{name}: {_value(value)}" for name, value in facts.items() if value and name not in OMITTED]
-    title = f"{_subject(record)}: {what.replace('.', ' ').replace('_', ' ')}"
+    guest = store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
+    title = f"{_subject(record, guest)}: {what.replace('.', ' ').replace('_', ' ')}"
     message = _message(event.kind, record["at"], rule.severity(record), title, [detail.get("reason") or "", *lines])
     return replace(message, data={"seq": event.seq, **record})
 
@@ -41,7 +42,7 @@ def digest(tx: Tx, event: Event) -> Notification | None:
     """Return the summary of a window's orders; None for a rollout that waits for its first window."""
     record = event.payload["record"]
     detail = record["detail"]
-    ids = [key for key in (record["id"], *map(detail.get, ("rollout_id", "maintenance_id", "run_id"))) if key]
+    ids = [key for key in (record["id"], *map(detail.get, ("rollout_id", "maintenance_id"))) if key]
     since = micros(parse_stamp(detail["start"])) if detail.get("start") else 0
     found = store.child_orders(tx, event.team_id, ids, since, event.at)
     if not found and event.kind == "rollout.waiting":
@@ -87,8 +88,8 @@ def _line(text: str) -> str:
     return masked(plain(" ".join(text.split())).encode()).decode(errors="replace")[:LINE]
 
 
-def _subject(record: Record) -> str:
-    name: str = record["name"] or record["object"]
+def _subject(record: Record, guest: str = "") -> str:
+    name: str = record["name"] or guest or record["object"]
     return f"{name} on {record['node']}" if record["node"] not in {"", name} else name
 
 
@@ -116,5 +117,6 @@ def _by_kind(found: Sequence[Mapping[str, Any]]) -> list[str]:
 
 
 def _problem(order: Mapping[str, Any]) -> str:
-    place = order["hostname"] if order["target"] == "host" else f"{order['target']} on {order['hostname']}"
+    name = order["guest"] or order["target"]
+    place = order["hostname"] if order["target"] == "host" else f"{name} on {order['hostname']}"
     return f"- {order['kind']} of {place}: {order['outcome'] or _result(order)}. {order['reason']}"

@@ -42,7 +42,7 @@ def collect(tx: Tx, target_id: str, now: datetime) -> None:
     messages = []
     for event in found:
         if rule.wants(tx, target, event.payload["record"]):
-            messages.append(message.of_event(event))
+            messages.append(message.of_event(tx, event))
         if rule.wants_digest(target, event.payload["record"]) and (digest := message.digest(tx, event)):
             messages.append(digest)
     store.enqueue(tx, target.id, [asdict(item) for item in messages], micros(now))

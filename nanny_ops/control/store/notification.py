@@ -4,17 +4,24 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from sqlalchemy import delete, exists, func, insert, select, update
+from sqlalchemy import delete, exists, func, insert, select, union_all, update
 
 from nanny_ops.control.store.database import Tx, oldest
 from nanny_ops.control.store.notification_tables import notification_deliveries as deliveries
 from nanny_ops.control.store.notification_tables import notification_failures as failures
 from nanny_ops.control.store.notification_tables import notification_targets as targets
+from nanny_ops.control.store.proxmox_tables import guests
+from nanny_ops.control.store.schedule_tables import offline_orders
 from nanny_ops.control.store.tables import agents, events, operations
 from nanny_ops.control.store.transaction import total_of
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
+_GUEST = (
+    select(func.max(guests.c.name))
+    .where(guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id), guests.c.vmid == operations.c.vmid)
+    .label("guest")
+)
 _WORK = select(targets.c.id, targets.c.not_before).where(targets.c.enabled, _UNREAD | _QUEUED).add_columns(_UNREAD)
 
 
@@ -136,16 +143,26 @@ def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
 
 
 def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, until: int) -> list[dict[str, Any]]:
-    """Return the orders of these parents that were open at some time in a period, oldest first."""
+    """Return the orders of these rollouts, maintenances or schedules that were open in a period, oldest first."""
+    children = union_all(
+        select(operations.c.id).where(operations.c.batch_id.in_(parents)),
+        select(offline_orders.c.id).where(offline_orders.c.schedule_id.in_(parents)),
+    )
     columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]
-    query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname)
+    query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname, _GUEST)
     query = query.join_from(operations, agents, agents.c.id == operations.c.agent_id).where(
         operations.c.team_id == team_id,
-        operations.c.batch_id.in_(parents),
+        operations.c.id.in_(children),
         operations.c.created_at <= until,
         func.coalesce(operations.c.finished_at, since) >= since,
     )
     return [row._asdict() for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))]
+
+
+def guest_of(tx: Tx, order_id: str) -> str:
+    """Return the name of the guest that an order is for, empty if there is none."""
+    query = select(_GUEST).join_from(operations, agents, agents.c.id == operations.c.agent_id)
+    return tx.connection.execute(query.where(operations.c.id == order_id)).scalar() or ""
 
 
 def forget(tx: Tx, before: int) -> int:
