@@ -1,22 +1,28 @@
 """uvicorn's WebSocket protocol, changed so that every close code reaches the client and every connection ends."""
 
+from functools import lru_cache
+
 from uvicorn._types import ASGISendEvent
 from uvicorn.protocols.utils import ClientDisconnected
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
-from websockets.frames import CloseCode
+from websockets.frames import CloseCode, Frame, Opcode
 from websockets.protocol import State
 
 #: Seconds in which a client may still send after a fatal error.
 LINGER = 2.0
+#: Bytes of frames that are collected for one write.
+WRITE_SIZE = 32 * 1024
 
 
 class SocketProtocol(WebSocketsSansIOProtocol):
     """One WebSocket connection."""
 
     _failed = False
+    _pending = b""
 
     def shutdown(self) -> None:
         """Close with 1001, which clients of this API expect, instead of 1012."""
+        self._flush()
         if self.handshake_complete and self.conn.state is State.OPEN:
             self.conn.send_close(CloseCode.GOING_AWAY, "The control plane is shutting down.")
             self.handle_parser_exception()
@@ -39,13 +45,36 @@ class SocketProtocol(WebSocketsSansIOProtocol):
 
     async def send(self, message: ASGISendEvent) -> None:
         """Send a message of the application. Raises ClientDisconnected once the connection is closing."""
-        await self.writable.wait()
+        if not self.writable.is_set():
+            await self.writable.wait()
         if self.close_sent or self.transport.is_closing():
             raise ClientDisconnected
-        await super().send(message)
+        if not isinstance(text := message.get("text"), str):
+            self._flush()
+            await super().send(message)
+            return
+        # The events of a run come in bursts, and a system call for each frame would be most of their cost.
+        if not self._pending:
+            self.loop.call_soon(self._flush)
+        self._pending += _shared_frame(text) if len(text) < WRITE_SIZE else _frame(text)
+        if len(self._pending) >= WRITE_SIZE:
+            self._flush()
+
+    def _flush(self) -> None:
+        data, self._pending = self._pending, b""
+        if data and self.conn.state is State.OPEN and not self.transport.is_closing():
+            self.transport.write(data)
 
     async def run_asgi(self) -> None:
         """Run the application; then drop a client that does not read, for which closing would wait forever."""
         await super().run_asgi()
         if not self.disconnected and self.transport.get_write_buffer_size():
             self.loop.call_later(self.close_timeout, self.transport.abort)
+
+
+def _frame(text: str) -> bytes:
+    return Frame(Opcode.TEXT, text.encode()).serialize(mask=False)
+
+
+#: All connections of a user get the same frames.
+_shared_frame = lru_cache(maxsize=64)(_frame)

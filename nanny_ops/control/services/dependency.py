@@ -126,7 +126,7 @@ def _clusters(tx: Tx, who: Person, now: datetime) -> dict[str, Dependency]:
 
     states: dict[str, Status] = {"quorate": "healthy", "no quorum": "degraded"}
     found: dict[str, Dependency] = {}
-    for row in fleet.clusters(tx, who, 500, 0, "", now)[0]:
+    for row in fleet.clusters(tx, who, 500, 0, "", now).items:
         name = f"proxmox/{row['cluster_name']}"
         detail = f"{row['status']}, reported {row['freshness_seconds']} s ago"
         found[f"{name}/{row['id']}" if name in found else name] = Dependency(

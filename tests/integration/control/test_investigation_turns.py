@@ -188,3 +188,11 @@ def test_a_failed_probe_starts_an_investigation(operator: httpx.Client, agent: A
     while not (found := listed(operator, agent.id)):
         time.sleep(0.2)
     assert [(row["created_by"], "http 80" in row["issue"]) for row in found] == [("failed-patch", True)]
+
+
+@pytest.mark.rows("ER-16", "ER-17")
+def test_operators_get_the_codes_of_a_failing_model(operator: httpx.Client, agent: Agent, model: ModelServer) -> None:
+    for reply, status, code in (("{not JSON", 502, "LLM_REQUEST_FAILED"), (429, 429, "LLM_RATE_LIMIT_EXCEEDED")):
+        model.replies = [reply]
+        response = Conversation(operator, start(operator, agent.id)).finish()
+        assert (response.status_code, response.json()["error"]["code"]) == (status, code)

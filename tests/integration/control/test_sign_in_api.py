@@ -2,18 +2,16 @@
 
 import socket
 from collections.abc import Iterator
-from typing import Any
 from urllib.parse import parse_qsl
 
 import httpx
 import pytest
-from oidc_provider_mock import run_server_in_thread
 from playwright.sync_api import Page, expect
 from pydantic import SecretStr
 
 from nanny_ops.control.services import oidc
 from tests.browser import chromium, tab
-from tests.integration.control.conftest import email
+from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
 from tests.served_app import (
     FRONTEND,
     PATIENCE,
@@ -25,45 +23,29 @@ from tests.served_app import (
 __all__ = ["plane", "shared_app"]
 
 __all__ += ["chromium", "tab"]
-# The provider uses deprecated parts of authlib.
-pytestmark = pytest.mark.filterwarnings("ignore::authlib.deprecate.AuthlibDeprecationWarning")
-
-
-def confine(response: Any) -> Any:
-    """Keep the browser from fetching the style sheet of another host that the provider's pages link."""
-    response.headers["Content-Security-Policy"] = "default-src 'self' 'unsafe-inline' data:"
-    return response
 
 
 @pytest.fixture(scope="module")
-def issuer() -> Iterator[httpx.Client]:
-    with (
-        run_server_in_thread(require_client_registration=True, require_nonce=True) as server,
-        httpx.Client(base_url=f"http://localhost:{server.server_port}", timeout=PATIENCE) as client,
-    ):
-        server.app.after_request(confine)
+def issuer(shared_app: ServedApp) -> Iterator[httpx.Client]:
+    uris = shared_app.http.get("/api/auth/config").json()["authorized_redirect_uris"]
+    with serve_provider(uris) as url, httpx.Client(base_url=url, timeout=PATIENCE) as client:
         yield client
 
 
 @pytest.fixture
 def provider(plane: ServedApp, issuer: httpx.Client) -> httpx.Client:
-    """Register the control plane at the provider."""
-    uris = plane.http.get("/api/auth/config").json()["authorized_redirect_uris"]
-    client = issuer.post("/oauth2/clients", json={"redirect_uris": uris}).json()
+    """Switch single sign-on on, and return a client of the provider."""
     plane.configure(
-        oidc_issuer=str(issuer.base_url),
-        oidc_client_id=client["client_id"],
-        oidc_client_secret=SecretStr(client["client_secret"]),
+        oidc_issuer=str(issuer.base_url), oidc_client_id=CLIENT_ID, oidc_client_secret=SecretStr(CLIENT_SECRET)
     )
     return issuer
 
 
 def authorize(plane: ServedApp, provider: httpx.Client, address: str, target: str = "", **form: str) -> httpx.URL:
     """Sign in at the provider, and return where it sends the browser."""
-    provider.put(f"/users/{address}", json={"email": address, "email_verified": True}).raise_for_status()
     start = plane.http.get("/api/auth/login", params={"next": target})
     assert (start.status_code, httpx.URL(start.headers["location"]).params["code_challenge_method"]) == (302, "S256")
-    return httpx.URL(provider.post(start.headers["location"], data={"sub": address, **form}).headers["location"])
+    return httpx.URL(provider.post(start.headers["location"], data={"address": address, **form}).headers["location"])
 
 
 @pytest.mark.rows("A-03", "A-04")
@@ -90,7 +72,7 @@ def test_a_wrong_state_a_wrong_code_and_another_browser_are_refused(plane: Serve
 
 @pytest.mark.parametrize(
     ("form", "error"),
-    [({}, "no_account"), ({"action": "deny"}, "access_denied"), ({"sub": email("admin")}, "unverified_email")],
+    [({}, "no_account"), ({"deny": "1"}, "access_denied"), ({"unverified": "1"}, "unverified_email")],
 )
 def test_a_refusal_leads_to_the_sign_in_page(
     plane: ServedApp, provider: httpx.Client, form: dict[str, str], error: str
@@ -158,12 +140,12 @@ def test_the_development_login_needs_development_and_loopback(plane: ServedApp) 
         assert attempt().status_code == 403
 
 
-def test_a_browser_returns_to_the_page_that_it_asked_for(plane: ServedApp, provider: httpx.Client, tab: Page) -> None:
+@pytest.mark.usefixtures("provider")
+def test_a_browser_returns_to_the_page_that_it_asked_for(plane: ServedApp, tab: Page) -> None:
     plane.configure(oidc_signup_domains="example.org")
-    provider.put("/users/new", json={"email": "new@example.org", "email_verified": True})
     tab.goto(f"{plane.url}/console/account")
     tab.locator("a[href^='/api/auth/login']").click()
-    tab.locator("input[name=sub]").first.fill("new")
+    tab.locator("input[name=address]").fill("new@example.org")
     tab.keyboard.press("Enter")
     expect(tab).to_have_url(f"{plane.url}/console/account")
     expect(tab.get_by_role("main")).to_contain_text("viewer in default")
