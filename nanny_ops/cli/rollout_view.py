@@ -60,7 +60,8 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     targets = [target for ring in plan.rings for target in ring.targets]
     for ring in plan.rings:
         bake = f", bakes {lasting(ring.bake_seconds)}" if ring.bake_seconds else ""
-        title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{bake}"
+        accept = "".join(f", accepts {outcome}" for outcome in ring.accept)
+        title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{accept}{bake}"
         _section(title, [_planned(target) for target in ring.targets], PLANNED)
     _section("Packages", [{**asdict(item), "count": len(names)} for item, names in plan.packages().items()], PACKAGES)
     warnings = [{"count": len(names), "names": names[:NAMED], "text": text} for text, names in plan.warnings().items()]

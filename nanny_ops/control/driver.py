@@ -29,6 +29,7 @@ class Driver:
         """Start nothing yet."""
         self._database, self._bus, self._counts, self._clock = database, bus, counts, clock
         self._task: asyncio.Task[None] | None = None
+        self._last_round: int | None = None
 
     def start(self) -> None:
         """Start the loop; the database must be open."""
@@ -43,6 +44,11 @@ class Driver:
     async def advance_due(self) -> float:
         """Take a step of each order that is due; return the seconds until the next round. Raises Unavailable."""
         first, now = await self._database.read(wakeup.first), micros(self._clock())
+        # Times that were computed while the clock was ahead may be far away; it may have jumped back before the start.
+        if first is not None and (self._last_round is None or now < self._last_round):
+            await self._database.write(lambda tx: wakeup.make_due(tx, now))
+            first = now
+        self._last_round = now
         if first is None or first > now:
             return LONGEST_SLEEP if first is None else min(LONGEST_SLEEP, (first - now) / 1_000_000)
         for order_id, team_id in (await self._database.read(lambda tx: wakeup.due(tx, now))).items():

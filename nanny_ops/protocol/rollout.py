@@ -134,6 +134,7 @@ class PlannedRing:
     concurrency: int
     bake_seconds: int
     error_budget: int
+    accept: list[str]
     targets: list[PlannedTarget]
 
 

@@ -164,7 +164,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
 
     ``signed`` says that scripts are signed here; a command that nobody has signed is no way around that.
     """
-    if record.mode == "dry-run" and not record.start_stopped:
+    if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
         return None
     if signed and any(probe.kind == "command" for probe in record.probes):
         sentence = "Scripts are signed here, and the commands of a probe are not; what they do belongs into a hook."

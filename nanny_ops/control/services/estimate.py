@@ -37,11 +37,11 @@ class Estimates:
         return _seconds(self.reboots.get(place), default)
 
 
-def load(tx: Tx, team_id: str, mode: str, now: datetime) -> Estimates:
-    """Read the history of a team's patches in a mode, and of its reboots."""
+def load(tx: Tx, team_id: str, mode: str, now: datetime, agent_id: str = "") -> Estimates:
+    """Read the history of a team's patches in a mode, and of its reboots; optionally of one agent only."""
     since = micros(now - HISTORY)
-    patches = store.longest(tx, team_id, "patch", mode, since, LAST)
-    return Estimates(mode, patches, store.longest(tx, team_id, "reboot", "", since, LAST))
+    patches = store.longest(tx, team_id, "patch", mode, since, LAST, agent_id)
+    return Estimates(mode, patches, store.longest(tx, team_id, "reboot", "", since, LAST, agent_id))
 
 
 def _seconds(took: int | None, default: int) -> int:

@@ -51,7 +51,7 @@ def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
     """Estimate the time from a node's current step until its guests are back. Raises NotFound."""
     agent, team_id = agent_of(run, node), run.operation.team_id
     place = agent.cluster_pk or agent.id, upkeep.host_key(agent.id)
-    estimates = estimate.load(run.tx, team_id, "apply", run.now)
+    estimates = estimate.load(run.tx, team_id, "apply", run.now, agent.id)
     one_way = store.migration_seconds(run.tx, team_id, agent.id)
     if one_way is None:
         moved = [guest for guest in node.guests if guest.target]

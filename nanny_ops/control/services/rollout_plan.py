@@ -145,6 +145,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
             concurrency=ring["concurrency"],
             bake_seconds=ring["bake_seconds"],
             error_budget=ring["error_budget"],
+            accept=ring["accept"],
             targets=[planned for row, planned in plan.entries if row.ring == number],
         )
         for number, ring in enumerate(plan.rings)

@@ -78,7 +78,7 @@ class Run:
 
     def end(self, state: RolloutState, status: Status, outcome: Outcome, reason: str) -> None:
         """End the rollout; targets that are still pending are skipped."""
-        store.change_pending(self.tx, self.order.id, len(self.progress.rings), state="skipped", reason=reason)
+        store.skip_pending(self.tx, self.order.id, len(self.progress.rings), reason)
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = operations.move(self.tx, self.order, status, self.now, **values)

@@ -20,7 +20,7 @@ from nanny_ops.protocol.operation import Outcome, Status
 
 ACTIVE = frozenset({"waiting", "running", "baking"})
 #: When a step is repeated for changes that wake no rollout: of other orders and of the fleet, and of a window.
-RECHECK, RECHECK_WINDOW = timedelta(seconds=10), timedelta(minutes=5)
+RECHECK, RECHECK_WINDOW = timedelta(seconds=30), timedelta(minutes=5)
 
 
 def advance(run: Run) -> datetime | None:
@@ -60,7 +60,7 @@ def _advance_ring(run: Run) -> datetime | None:
     progress, ring = run.progress, run.ring
     if ring["skipped"]:
         _withdraw(run)
-        store.change_pending(run.tx, run.order.id, progress.ring, state="skipped", reason="Its ring was skipped.")
+        store.skip_pending(run.tx, run.order.id, progress.ring, "Its ring was skipped.")
     fleet = Availability(run.tx, progress.team_id, run.request.service_tags, run.now)
     pending = store.in_state(run.tx, progress, "pending")
     ready = [target for target in pending if target.step != "probe" or rollout_target.verify(run, fleet, target)]
@@ -175,6 +175,7 @@ def _bake(run: Run) -> datetime:
 def _hold(run: Run) -> datetime | None:
     """Take a step of a rollout that starts nothing; what runs is left to finish."""
     progress = run.progress
+    store.change_pending(run.tx, run.order.id, progress.ring, reason="", waiting_since=None)
     if _withdraw(run):
         end = from_micros(progress.window_end or 0)
         return min(end, run.now + RECHECK_WINDOW) if end > run.now else run.now + RECHECK_WINDOW

@@ -38,10 +38,14 @@ _HELD = (
     .join(agents, agents.c.id == operations.c.agent_id)
     .where(operations.c.held_until > bindparam("now"))
 )
+#: Probes that a stopped rollout will not make must not hold up others.
+_WORKING = rollout_targets.c.operation_id.in_(
+    select(rollouts.c.operation_id).where(rollouts.c.team_id == _TEAM, rollouts.c.state == "running")
+)
 _UNSETTLED = TARGETS.where(
     rollout_targets.c.operation_id.in_(select(rollouts.c.operation_id).where(rollouts.c.team_id == _TEAM, IS_OPEN)),
     rollout_targets.c.state.in_(("pending", "running", "failed")),
-    (rollout_targets.c.state != "pending") | (rollout_targets.c.step == "probe"),
+    (rollout_targets.c.state != "pending") | ((rollout_targets.c.step == "probe") & _WORKING),
 )
 
 

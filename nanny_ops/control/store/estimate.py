@@ -7,13 +7,17 @@ from nanny_ops.control.store.tables import agents, operations
 from nanny_ops.protocol.operation import Outcome
 
 
-def longest(tx: Tx, team_id: str, kind: str, mode: str, since: int, last: int) -> dict[tuple[str, str], int]:
+def longest(
+    tx: Tx, team_id: str, kind: str, mode: str, since: int, last: int, agent_id: str = ""
+) -> dict[tuple[str, str], int]:
     """Return by scope and target, as in ``Upkeep``, the microseconds of the longest of its last successful orders."""
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
     target = case((operations.c.vmid.is_(None), "host:" + agents.c.id), else_=operations.c.target)
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == kind) & (operations.c.created_at >= since)
     # A run that had nothing to do says nothing about one that has.
     chosen &= (operations.c.outcome == Outcome.OK.value) & (operations.c.finished_at >= operations.c.started_at)
+    if agent_id:
+        chosen &= operations.c.agent_id == agent_id
     if mode:
         chosen &= operations.c.request["mode"].as_string() == mode
     age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.finished_at.desc())

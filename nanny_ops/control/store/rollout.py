@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, fields
 from itertools import starmap
 from typing import Any, TypedDict
 
-from sqlalchemy import ColumnElement, bindparam, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
@@ -89,6 +89,7 @@ _SAVE_TARGET = update(rollout_targets).where(_ITS, rollout_targets.c.position ==
 _IN_STATE = TARGETS.where(
     _ITS, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
 ).order_by(rollout_targets.c.position)
+_COUNTS = select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_ITS).group_by("state", "ring")
 _CHANGING = ("node", "state", "step", "outcome", "reason", "orders", "waiting_since")
 
 
@@ -170,7 +171,15 @@ def save_target(tx: Tx, target: Target) -> None:
 def change_pending(tx: Tx, rollout_id: str, last_ring: int, **values: Any) -> None:
     """Change all pending targets up to a ring."""
     pending = update(rollout_targets).where(_ITS, rollout_targets.c.state == "pending")
-    tx.connection.execute(pending.where(rollout_targets.c.ring <= last_ring), {**values, "rollout": rollout_id})
+    tx.connection.execute(pending.where(rollout_targets.c.ring <= last_ring).values(values), {"rollout": rollout_id})
+
+
+def skip_pending(tx: Tx, rollout_id: str, last_ring: int, reason: str) -> None:
+    """Skip all pending targets up to a ring; the reason of each says how far it came."""
+    patched = {"reboot": f"Patched, but not rebooted. {reason}", "probe": f"Patched, but not verified. {reason}"}
+    change_pending(
+        tx, rollout_id, last_ring, state="skipped", reason=case(patched, value=rollout_targets.c.step, else_=reason)
+    )
 
 
 def target_page(
@@ -189,10 +198,8 @@ def target_page(
 
 def counts(tx: Tx, rollout_id: str) -> dict[int, Counter[str]]:
     """Return the number of targets by ring and state."""
-    keys = (rollout_targets.c.state, rollout_targets.c.ring)
-    query = select(*keys, func.count()).where(_ITS).group_by(*keys)
     found: dict[int, Counter[str]] = defaultdict(Counter)
-    for state, ring, number in tx.connection.execute(query, {"rollout": rollout_id}):
+    for state, ring, number in tx.connection.execute(_COUNTS, {"rollout": rollout_id}):
         found[ring][state] = number
     return found
 

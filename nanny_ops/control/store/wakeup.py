@@ -3,7 +3,7 @@
 A wakeup is a new row and never an update, so that the end of a child does not wait for a lock of its parent.
 """
 
-from sqlalchemy import bindparam, delete, func, insert, select
+from sqlalchemy import bindparam, delete, func, insert, select, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.event import Order
@@ -33,6 +33,11 @@ def first(tx: Tx) -> int | None:
 def due(tx: Tx, now: int) -> dict[str, str]:
     """Return the orders that are due, each with its team, the earliest first."""
     return {row.order_id: row.team_id for row in tx.connection.execute(DUE, {"now": now})}
+
+
+def make_due(tx: Tx, now: int) -> None:
+    """Bring all later wakeups forward."""
+    tx.connection.execute(update(wakeups).where(wakeups.c.at > now).values(at=now))
 
 
 def clear(tx: Tx, order_id: str) -> None:

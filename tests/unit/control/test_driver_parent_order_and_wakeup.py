@@ -1,6 +1,7 @@
 """The loop that advances parent orders."""
 
 import asyncio
+from datetime import timedelta
 
 import pytest
 
@@ -28,6 +29,8 @@ def test_a_step_that_fails_is_postponed_and_the_others_go_on(
     driver = Driver(sim.database, Bus(), ProcessMetrics(), lambda: sim.now)
     assert [asyncio.run(driver.advance_due()) for _ in range(2)] == [0, 10]
     assert (sim.get(broken).state, sim.get(sound).state) == ("waiting", "running")
+    sim.now -= timedelta(days=365)
+    assert [asyncio.run(driver.advance_due()) for _ in range(2)] == [0, 10]
 
 
 def test_steps_at_the_same_time_place_one_order_for_a_service(sim: SimulatedFleet) -> None:

@@ -80,6 +80,16 @@ class Stage:
         return [one.vmid for one in pending_start.listing(self.jobs.with_name("starts"))]
 
 
+@pytest.mark.parametrize(("online", "votes", "outcome"), [(1, "1", "ok"), (0, "1", "blocked"), (1, "2", "blocked")])
+def test_a_node_counts_the_votes_that_would_be_left(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, online: int, votes: str, outcome: str
+) -> None:
+    nodes = [{"name": "a", "local": 1, "quorum_votes": votes}, {"name": "b"}, {"name": "c", "online": online}]
+    monkeypatch.setattr(Pvesh, "get", lambda _api, _path: [{"type": "node", "online": 1, **node} for node in nodes])
+    stage = Stage(tmp_path, job=replace(HOST, keep_quorum=True))
+    assert (stage.carry_out().outcome, bool(stage.asked)) == (outcome, outcome == "ok")
+
+
 def test_a_host_is_asked_once_and_proved_by_another_marker(tmp_path: Path) -> None:
     stage = Stage(tmp_path, job=HOST)
     for _ in range(3):  # as by the supervisor after the boot

@@ -101,6 +101,7 @@ def _service(cluster: Cluster, resource: HaResource) -> Row:
         "max_restart": resource.max_restart,
         "max_relocate": resource.max_relocate,
         "status": f"{resource.sid} ({node}, {resource.state})",
+        **({"group": resource.group} if resource.group else {}),
     }
 
 

@@ -1,0 +1,42 @@
+"""``./run bench year`` reduced to ten nodes and two months."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.control.app import prepare
+from nanny_ops.control.services import rollout_ring
+from nanny_ops.control.services.availability import Availability
+from nanny_ops.control.store.database import Database, sqlite_url
+from tests.fakes.simulated_year import HOUR, Year
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture
+def year(tmp_path: Path) -> Iterator[Year]:
+    database = Database(sqlite_url(tmp_path))
+    prepare(database)
+    yield Year(database, sites=1, clusters=2, months=2, seed=3)
+    database.close()
+
+
+def test_no_rule_is_broken(year: Year) -> None:
+    year.play()
+    assert not any(year.violations.values()), year.violations
+    assert year.counts["targets: succeeded"] > 40, year.counts
+    assert year.counts["orders: drain"], year.counts
+    assert any(number for name, number in year.counts.items() if name.startswith("faults")), year.counts
+
+
+def test_the_checks_notice_a_product_without_its_safeguards(year: Year, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Availability, "obstacle", lambda *_: None)
+    monkeypatch.setattr(rollout_ring, "why_failed", lambda *_, **__: "")
+    monkeypatch.setattr(Year, "_draw_fate", lambda *_: None)
+    year.machines["s0c0g10"].outcome = "script_failed"
+    year.start(
+        select={"kinds": ["host", "lxc"], "names": ["s0c0n?", "s0c0g10"]}, rings=[{"tags": ["canary"]}], reboot="always"
+    )
+    year.run(HOUR)
+    assert {rule for rule, found in year.violations.items() if not found} == {"not accounted for"}
