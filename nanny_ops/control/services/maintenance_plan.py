@@ -61,6 +61,11 @@ def locate(placements: list[GuestPlacement], reading: ClusterReading) -> list[Gu
     return [replace(placement, location=nodes.get(placement.vmid, "")) for placement in placements]
 
 
+def moved(placement: GuestPlacement) -> GuestPlacement:
+    """Return a placement after a successful evacuation, until the next reading says where its guest is."""
+    return replace(placement, location=placement.target) if placement.method in ("live", "restart") else placement
+
+
 def empty_gate(placements: list[GuestPlacement], reading: ClusterReading) -> Gate:
     """Return the gate that only guests run on the node that were planned to stay."""
     staying = {placement.vmid for placement in placements if placement.method == "stay"}

@@ -52,6 +52,11 @@ class MaintenanceRun:
             operations.cancel(self.tx, child, reason, self.now)
             self.progress.child_id = ""
 
+    def evacuating_until(self, node: MaintenanceNode) -> int:
+        """Return until when, in microseconds, a cancelled evacuation may be finishing its migrations; else 0."""
+        order = orders.find(self.tx, node.orders["evacuate"]) if "evacuate" in node.orders else None
+        return (order.held_until if order else None) or 0
+
     def go(self, node: MaintenanceNode, step: NodeStep) -> None:
         """Make a step the next one of a node."""
         node.step, self.progress.child_id, self.progress.retry_at = step, "", 0

@@ -91,8 +91,8 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         return None
     if run.progress.aborted_by and node.step not in RETURNING:
         run.go(node, "settle")
-    if run.progress.retry_at > micros(run.now):
-        return from_micros(run.progress.retry_at)
+    if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > micros(run.now):
+        return min(from_micros(not_before), run.now + LONGEST_RETRY)
     latest = orders.latest_start(run, node)
     if latest is not None and latest <= run.now:
         if node.drained:
@@ -160,6 +160,7 @@ def _take_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) 
         case "scan":
             run.go(node, "check")
         case "evacuate":
+            node.guests = [plan.moved(guest) for guest in node.guests]
             run.go(node, "confirm")
         case "patch":
             node.patched = True

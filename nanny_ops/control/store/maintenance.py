@@ -53,7 +53,7 @@ def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
 
 def last_of_schedule(tx: Tx, schedule_id: str) -> Operation | None:
     """Find the newest maintenance that a schedule has started."""
-    chosen = (operations.c.agent_id == "") & KIND & (operations.c.request["schedule_id"].as_string() == schedule_id)
+    chosen = operations.c.agent_id.is_(None) & KIND & (operations.c.request["schedule_id"].as_string() == schedule_id)
     newest = select(operations).where(chosen).order_by(operations.c.created_at.desc()).limit(1)
     row = tx.connection.execute(newest).first()
     return None if row is None else Operation(**row._mapping)

@@ -14,8 +14,8 @@ from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.row import Row, Rows
 from nanny_ops.protocol.drain import LONGEST_TIMEOUT
 
-#: Seconds for a guest to start.
-START = 240.0
+#: Seconds for a guest to start, and for its lock to go, such as that of a backup.
+START, LOCK_WAIT = 240.0, 900.0
 
 
 @dataclass
@@ -45,7 +45,7 @@ class Migrator:
 
     def move(self, vmid: int, target: str) -> str:
         """Move a guest off or onto this node and keep it running or stopped; return a note if it is not as planned."""
-        if not self.cluster.wait(lambda: self._is_unlocked(vmid), self.seconds_left):
+        if not self.cluster.wait(lambda: self._is_unlocked(vmid), min(LOCK_WAIT, self.seconds_left)):
             raise ProxmoxError("It is still locked.")
         if (guest := self.find(vmid)) is None:
             return f"Guest {vmid} no longer exists."

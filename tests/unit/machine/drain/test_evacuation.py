@@ -1,0 +1,53 @@
+"""Evacuate and restore a node of the lab."""
+
+import pytest
+
+from nanny_ops.lab.pve.state.availability import HaGroup, HaResource
+from nanny_ops.lab.pve.state.cluster import Ceph
+from tests.unit.machine.drain.node import Node, node
+
+__all__ = ["node"]
+
+
+@pytest.mark.parametrize("node", ["8.4", "9.2"], indirect=True)
+def test_both_ways_may_be_repeated(node: Node) -> None:
+    node.state.ceph = ceph = Ceph()
+    node.state.ha["ct:101"] = HaResource("ct:101")
+    for _ in range(2):
+        assert node.evacuate(104, 201, parallel=2).outcome == "ok"
+        assert (node.running(), ceph.flags, node.state.ha_maintenance) == ([], {"noout"}, {"pve1"})
+    for _ in range(2):
+        assert node.do("restore", parallel=2).outcome == "ok"
+        assert (node.running(), ceph.flags, node.state.ha_maintenance) == ([101, 104, 201], set(), set())
+
+
+def test_what_an_admin_had_set_stays_set(node: Node) -> None:
+    node.state.ceph = ceph = Ceph(flags={"noout"})
+    node.state.ha["ct:102"], node.state.ha_maintenance = HaResource("ct:102"), {"pve1"}
+    assert (node.evacuate(201).outcome, node.do("restore").outcome) == ("ok", "ok")
+    assert (ceph.flags, node.state.ha_maintenance) == ({"noout"}, {"pve1"})
+
+
+def test_a_guest_that_ha_may_not_move_is_named(node: Node) -> None:
+    node.state.ha_groups["one"] = HaGroup("one", "pve1", restricted=True)
+    node.state.ha["vm:201"] = HaResource("vm:201", group="one")
+    assert "The HA manager has not moved 201" in node.evacuate().reason
+
+
+def test_a_guest_that_ha_does_not_bring_back_is_migrated(node: Node) -> None:
+    node.evacuate(201)
+    node.state.ha["vm:201"] = HaResource("vm:201")
+    assert (node.do("restore").outcome, node.running()) == ("ok", [101, 104, 201])
+
+
+def test_guests_that_the_reboot_stopped_are_started_and_no_others(node: Node) -> None:
+    node.evacuate()
+    for vmid in (101, 104, 102):
+        node.lab.stop(vmid)
+    node.do("restore", guests=[101, 102])
+    assert (node.running(), node.lab.power.read(node.state.guests[102]).running) == ([101, 201], False)
+
+
+def test_no_migration_begins_after_a_cancellation(node: Node) -> None:
+    (node.directory / "cancel").touch()
+    assert (node.evacuate(101, 201).outcome, node.running()) == ("cancelled", [101, 104, 201])

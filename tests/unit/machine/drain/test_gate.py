@@ -1,0 +1,59 @@
+"""Each gate closes for its causes."""
+
+import threading
+
+import pytest
+
+from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.cluster import Ceph
+from nanny_ops.lab.pve.state.job import Replication
+from nanny_ops.machine.drain.gate import read_gates
+from tests.unit.machine.drain.node import Node, node
+
+__all__ = ["node"]
+
+
+def closed(node: Node) -> dict[str, str]:
+    return {gate.name: gate.reason for gate in read_gates(node) if gate.state != "ok"}
+
+
+@pytest.mark.rows("F13")
+def test_ceph_must_be_healthy_and_able_to_spare_the_node(node: Node) -> None:
+    node.state.ceph = Ceph(flags={"noout"})
+    assert closed(node) == {}
+    for text, ceph in {
+        "PG_DEGRADED": Ceph(health="HEALTH_WARN", checks={"PG_DEGRADED": "Degraded data redundancy"}),
+        "noout,norecover": Ceph(flags={"noout", "norecover"}),
+        "2 of 3 OSDs": Ceph(osds_up=2),
+        "no majority": Ceph(monitors=("pve1", "pve2")),
+        "min_size of 2": Ceph(pools={"vms": (2, 2)}),
+    }.items():
+        node.state.ceph = ceph
+        assert text in closed(node)["ceph"]
+
+
+def test_the_cluster_must_be_idle(node: Node) -> None:
+    over = threading.Event()
+
+    def back_up(_worker: object) -> None:
+        over.wait(60)
+
+    node.lab.tasks.begin("pve2", "vzdump", 102, "root@pam", back_up)
+    node.state.ha["ct:102"], node.state.ha_maintenance = HaResource("ct:102", state="fence"), {"pve3"}
+    node.state.replications["102-0"] = Replication(102, 0, "pve1", pid=7)
+    node.state.nodes["pve1"].stopped.add("pve-ha-lrm")
+    found = closed(node)
+    over.set()
+    assert found == {
+        "ha": "pve3 is in HA maintenance mode. The HA resource ct:102 is in the state fence.",
+        "replication": "The replication 102-0 is running.",
+        "tasks": "A backup is running on pve2.",
+        "services": "pve-ha-lrm is dead.",
+    }
+
+
+@pytest.mark.rows("F17")
+def test_what_cannot_be_read_is_unknown(node: Node) -> None:
+    node.lab.access.grants.clear()
+    states = {gate.name: gate.state for gate in read_gates(node)}
+    assert {states[name] for name in ("ha", "ceph", "tasks", "services")} == {"unknown"}

@@ -1,0 +1,19 @@
+"""The ledger outlives a process, but not its maintenance."""
+
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.drain.ledger import HOME, NAME, NOOUT, Ledger
+
+
+def test_entries_belong_to_one_maintenance(tmp_path: Path) -> None:
+    Ledger(tmp_path / "jobs", "one").add(NOOUT, f"{HOME}100")
+    assert (Ledger(tmp_path / "jobs", "one").guests, Ledger(tmp_path / "jobs", "two").guests) == ([100], [])
+
+
+def test_a_damaged_file_is_not_taken_for_an_empty_one(tmp_path: Path) -> None:
+    (tmp_path / NAME).write_text("{")
+    with pytest.raises(MachineError, match="is damaged"):
+        Ledger(tmp_path / "jobs", "one")

@@ -1,0 +1,53 @@
+"""Read votes, room and guests."""
+
+import pytest
+
+from nanny_ops.errors import ProxmoxError
+from nanny_ops.lab.pve.state.access import Grant
+from nanny_ops.machine.drain.reading import parse_votes, read, with_config
+from nanny_ops.protocol.drain import DrainGuest, Votes
+from tests.unit.machine.drain.node import Node, node
+
+__all__ = ["node"]
+QDEVICE = """Expected votes:   3
+Total votes:      3
+Quorum:           2
+    Nodeid      Votes    Qdevice Name
+0x00000001          1    A,V,NMW 192.0.2.11 (local)
+0x00000000          1            Qdevice
+"""
+
+
+@pytest.mark.parametrize("node", ["8.4", "9.2"], indirect=True)
+def test_a_cluster_with_a_node_down(node: Node) -> None:
+    node.state.set_online("pve3", online=False)
+    node.lab.stop(104)
+    found = read(node, [102])
+    assert found.votes == Votes(expected=3, total=2, needed=2, own=1)
+    assert [(peer.name, list(peer.storages), peer.missing_bridges) for peer in found.peers] == [("pve2", ["local"], [])]
+    assert [(guest.vmid, guest.replicas) for guest in found.guests] == [(101, ["pve2"]), (102, []), (201, [])]
+    assert {gate.state for gate in found.gates} == {"ok"}
+
+
+@pytest.mark.rows("F17")
+def test_a_guest_that_the_token_cannot_see_is_not_overlooked(node: Node) -> None:
+    node.lab.access.grants.append(Grant("/vms/201", "nanny@pve", "NoAccess"))
+    result = node.do("check")
+    assert (result.outcome, result.reading) == ("blocked", None)
+    assert "VM.Audit on /vms/201" in result.reason
+
+
+def test_a_qdevice_counts() -> None:
+    assert parse_votes(QDEVICE) == Votes(expected=3, total=3, needed=2, own=1)
+    with pytest.raises(ProxmoxError, match="is corosync running"):
+        parse_votes("Cannot initialize CMAP service")
+
+
+def test_what_ties_a_guest_to_its_node() -> None:
+    tied = {"hostpci0": "0000:01:00", "ide2": "local:iso/a.iso,media=cdrom", "mp0": "/srv,mp=/srv", "usb0": "host=1-2"}
+    free = {"serial0": "socket", "usb1": "spice", "ide0": "none,media=cdrom", "mp1": "/nfs,mp=/nfs,shared=1"}
+    disks = {"scsi0": "rbd:vm-1-disk-0,size=1.5G", "unused0": "zfs:vm-1-disk-1"}
+    config = {**tied, **free, **disks, "net0": "virtio=BC:24:11:00:00:01,bridge=vmbr1", "cores": 2}
+    guest = with_config(DrainGuest(vmid=1, kind="qemu", node="a", running=True), config, {"rbd"})
+    assert (guest.local_resources, guest.bridges) == (list(tied), ["vmbr1"])
+    assert [(disk.shared, disk.size) for disk in guest.disks] == [(True, 3 << 29), (False, 0)]
