@@ -1,0 +1,86 @@
+"""Runs survive the end of their control plane."""
+
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.client import Client
+from nanny_ops.control.assistant.run import NUMBERS
+from tests.conversation import (
+    GREETING,
+    ask,
+    error_of,
+    events_of,
+    holding,
+    listen,
+    make_plane,
+    new_person,
+    read_turn,
+    send,
+    token_of,
+)
+from tests.integration.control.conftest import client_of
+from tests.unit.control.conftest import emptied
+
+pytestmark = pytest.mark.timeout(600)
+EVERY_STEP = "List all guests. Which guests are oversized? Reboot web1."
+
+
+def outline(events: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
+    return [(event["type"], *map(event["data"].get, ("number", "status", "tool_name", "success"))) for event in events]
+
+
+@pytest.mark.rows("PS-1", "PS-2", "PS-4", "G-02")
+def test_a_run_is_killed_in_each_step(tmp_path: Path) -> None:
+    server = make_plane(tmp_path, NANNY_ANSWER_TIMEOUT_SECONDS="1")
+    with ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as stack:
+        stack.callback(server.stop)
+        server.start()
+        http = stack.enter_context(new_person(server))
+        client = stack.enter_context(Client(server.url, token_of(http)))
+        gates = {step: stack.enter_context(contextlib.ExitStack()) for step in NUMBERS}
+        reached = {step: gate.enter_context(holding(server, step, EVERY_STEP)) for step, gate in gates.items()}
+        late = http.post("/api/agent/message", json={"message": EVERY_STEP})
+        assert error_of(late) == (504, "AGENT_TIMEOUT")
+        run_id, thread_id = (late.json()["error"]["details"][name] for name in ("run_id", "thread_id"))
+        followed = pool.submit(lambda: [event.seq for event in client.run_events(run_id)])
+        for step, gate in gates.items():
+            reached[step]()
+            server.kill()
+            gate.close()
+            server.start()
+        events = events_of(http, run_id)
+        assert followed.result() == [event["seq"] for event in events]
+        assert outline(events) == outline(events_of(http, send(http, EVERY_STEP)["run_id"]))
+        assert "skipped" not in {event["data"].get("status") for event in events}
+        assert [message.role for message in client.thread_messages(thread_id)] == ["user", "assistant"]
+    assert (tmp_path / run_id).read_text().split() == [step for step in NUMBERS for _ in range(2)]
+
+
+@pytest.mark.postgres
+@pytest.mark.rows("PS-2", "PS-4")
+def test_another_control_plane_takes_over(postgres_url: str, tmp_path: Path) -> None:
+    one = make_plane(tmp_path, NANNY_DATABASE_URL=emptied(postgres_url))
+    two = replace(one)
+    with contextlib.ExitStack() as stack:
+        stack.callback(one.stop)
+        stack.callback(two.stop)
+        one.start()
+        here = stack.enter_context(new_person(one))
+        with holding(one, "tool") as reached:
+            run_id = send(here)["run_id"]
+            reached()
+            two.start()
+            there = stack.enter_context(client_of(two, token_of(here)))
+            with ThreadPoolExecutor(6) as pool:
+                sent = list(pool.map(lambda client: send(client, GREETING, chat_id="both"), [here, there] * 3))
+            assert len({item["thread_id"] for item in sent}) == 1
+            with listen(there, "both", last_event_id=0) as frames:
+                assert all(len({event["metadata"]["run_id"] for event in read_turn(frames)}) == 1 for _ in sent)
+            one.kill()
+        assert outline(events_of(there, run_id)) == outline(events_of(there, ask(there)["run_id"]))
+    assert (tmp_path / run_id).read_text().split().count("triage") == 1
