@@ -43,6 +43,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Diagnose": {
         "ask": ("nanny_ops.cli.chat:single", "Ask a question about the fleet."),
         "chat": ("nanny_ops.cli.chat", "Talk to the assistant, and approve its plans."),
+        "mcp": ("nanny_ops.cli.mcp", "Offer the assistant's tools to an MCP client."),
+        "supply": ("nanny_ops.cli.supply", "Prices and shapes for cost estimates."),
         "investigate": ("nanny_ops.cli.investigation:start", "Find the cause of a problem of a guest or host."),
         "investigation": ("nanny_ops.cli.investigation", "Read investigations, and approve their actions."),
     },

@@ -32,9 +32,11 @@ from nanny_ops.client.run import RunCalls
 from nanny_ops.client.schedule import ScheduleCalls
 from nanny_ops.client.script import ScriptCalls
 from nanny_ops.client.snapshot import SnapshotCalls
+from nanny_ops.client.supply import SupplyCalls
 from nanny_ops.client.team import TeamCalls
 from nanny_ops.client.thread import ThreadCalls
 from nanny_ops.client.token import TokenCalls
+from nanny_ops.client.tool import ToolCalls
 from nanny_ops.client.update import UpdateCalls
 from nanny_ops.client.user import UserCalls
 from nanny_ops.client.watch import WatchCalls
@@ -72,9 +74,11 @@ class Client(
     ScheduleCalls,
     ScriptCalls,
     SnapshotCalls,
+    SupplyCalls,
     TeamCalls,
     ThreadCalls,
     TokenCalls,
+    ToolCalls,
     UpdateCalls,
     UserCalls,
     WindowCalls,

@@ -58,6 +58,8 @@ ROUTERS: dict[str, tuple[str, ...]] = {
     "chat": ("/api/events", "/api/messages", "/api/sessions"),
     "event": ("/api/proxmox",),
     "fleet": ("/api/proxmox",),
+    "tool": ("/api/tools",),
+    "mcp": ("/mcp",),
     "supply": ("/api/supply-catalog",),
     "upkeep": ("/api/upkeep",),
     "history": ("/api/proxmox",),

@@ -14,8 +14,8 @@ from nanny_ops.control.assistant.tools.updates import FAMILIES, expand
 from nanny_ops.control.services.supply import gibibytes
 from nanny_ops.control.store import window as windows
 
-#: Characters of a message that are read as its question.
-MAX_QUESTION = 600
+#: Characters of a message that are read as its question, and places at which it is split.
+MAX_QUESTION, MAX_PIECES = 600, 16
 SYSTEMS = frozenset({"debian", "ubuntu", "alpine", "fedora", "centos", "rocky", "alma", "suse", "arch", "windows"})
 _NUMBERS = ("two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _REWRITES = {
@@ -28,12 +28,11 @@ _REWRITES = {
     r"\bvirtual machine": "vm",
     r"\b(?:please|pls|kindly|(?<!to )go ahead and)\b": "",
     r"\bone (?=node|host|core|cpu|day|week|month|hour)": "1 ",
+    r"(?<![\w.])@(?:guest|node|agent):": "named ",
     r"(?<![\w.])@[\w:.-]*\w": "",
     **{rf"(?<![\w-]){word}(?![\w-])": str(number) for number, word in enumerate(_NUMBERS, 2)},
 }
-_OPENING = re.compile(
-    r"^(?:(?:and|then|also|so|now|just|but|hey|hi|ok|okay|let|lets|(?:can|could|would|will) you|(?:i|we) (?:would )?(?:want|like|need)(?: you)? to) )+"
-)
+_OPENING = re.compile(intent.expand("{opening}"))
 _BOUNDARY = re.compile(r"([?!;\n]+|[.,](?= |$)| (?:and|then|or|but|plus)(?= ))")
 _EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|leave|not(?= on| touch|$)"
 _GUEST_NOUNS = frozenset({"guest", "vm", "ct", "container", "lxc", "vmid"})
@@ -52,6 +51,8 @@ _NAMING = _GUEST_NOUNS | {
 }
 _LABELS = {"tag": "tags", "tagged": "tags", "pool": "pools", "cluster": "clusters"}
 _UNIT = r"[mgt]i?b?|gigs?|cores?|v?cpus?|percent|[hd]|hours?|days?|weeks?|months?|years?|minutes?"
+_SPAN = "hour|day|week|month|quarter|year"
+_PERIOD = rf"(\d{{1,4}}) ?([hd]|(?:{_SPAN})s?)|(?:a|an|last|past|this|next) ({_SPAN})"
 _DAYS = {"h": 1 / 24, "d": 1, "w": 7, "m": 30, "q": 90, "y": 365}
 _KINDS = {
     "lxc": r"containers?|lxcs?|cts?",
@@ -98,7 +99,7 @@ class Reader:
         text = question[:MAX_QUESTION].lower()
         for pattern, replacement in _REWRITES.items():
             text = re.sub(pattern, replacement, text)
-        pieces = ["", *_BOUNDARY.split(text)]
+        pieces = ["", *_BOUNDARY.split(text, MAX_PIECES)]
         sources: list[str] = []
         found: list[Clause] = []
         for joint, piece in zip(pieces[::2], pieces[1::2], strict=True):
@@ -247,40 +248,28 @@ class Reader:
 
 
 def _belong_together(first: Clause, second: Clause) -> bool:
-    asks = search(r"^(which|what|how|where|when|who|is|are|do|does|list|show|any\w*)", second.text)
-    if (
-        first.intent
-        and first.intent.tools == ["patch_targets"]
-        and search(r"^(do not |no |never |without )?({reboot})|^(only|not|except|skip|leave|do not)", second.text)
-    ):
-        return not search(r"^({reboot}) .*(GUEST|HOST)", second.text)
-    if first.intent and first.intent.tools[:1] in (["start_investigation"], ["tell_investigation"], ["runbook_search"]):
+    tool = first.intent.tools[0] if first.intent and first.intent.tools else ""
+    if tool in {"start_investigation", "tell_investigation", "runbook_search"}:  # the rest describes the problem
+        return True
+    if tool == "patch_targets" and search("{patch_option}", second.text):
         return True
     if second.intent is None or second.intent.reply == "thanks" or search("^({size})", second.text):
         return True
-    if first.intent is None:
-        return not search("^(patch|update|upgrade|reboot|investigate|install|apply)", second.text)
+    if search("{commands}", second.text):
+        return False
+    if first.intent is None or (
+        tool == "node_loss" and second.intent.tools[:1] in (["node_capacity"], ["inventory_search"])
+    ):
+        return True
     if second.intent.weak:
-        return not asks or first.intent.tools == ["node_loss"]
-    is_bare = not search(r"is|are|have|has|do|does|many|runs?|running|{down}", first.text) and second.joint in {
-        "and",
-        "or",
-        ",",
-    }
-    return first.intent.tools == ["inventory_search"] and is_bare and not search("^(patch|update|reboot)", second.text)
+        return not search("{asks}", second.text)
+    is_bare = not search("is|are|have|has|do|does|many|runs?|running|{down}", first.text)
+    return tool == "inventory_search" and is_bare and second.joint in {"and", "or", ","}
 
 
 def _selectors(text: str) -> dict[str, Any]:
-    """Return the kind and status that a clause asks for; the noun in "container web1" selects nothing."""
-    text = (
-        re.sub(
-            r"\b(?:guest|vm|ct|container|lxc) GUEST|\b(?:node|host) HOST|\b(?:per|each|by|on(?: \w+)?) (?:node|host)\b",
-            " ",
-            text,
-        )
-        if search("{guest}|HOST", text)
-        else text
-    )
+    """Return the kind and status that a clause asks for; the noun in "node pve1" or "VMs per node" selects nothing."""
+    text = re.sub(r"\b(?:node|host) HOST", "HOST", text)
     wanted, *unwanted = re.split(r"\b(?:except|excluding|but not|other than)\b", text, maxsplit=1)
     kinds = {kind for kind, pattern in _KINDS.items() if search(pattern, wanted)}
     found: dict[str, Any] = {}
@@ -298,10 +287,7 @@ def _selectors(text: str) -> dict[str, Any]:
 
 def _quantities(text: str) -> dict[str, Any]:
     found: dict[str, Any] = {}
-    if period := search(
-        r"(\d{1,4}) ?([hd]|(?:hour|day|week|month|year)s?)|(?:a|an|last|past|this|next) (hour|day|week|month|quarter|year)",
-        text,
-    ):
+    if period := search(_PERIOD, text):
         found["days"] = int(period[1] or 1) * _DAYS[(period[2] or period[3])[0]]
     elif recent := search("today|yesterday|last night|overnight|this morning|weekend", text):
         found["days"] = {"yesterday": 2, "weekend": 7}.get(recent[0], 1)

@@ -28,6 +28,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import chunks
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.package_list import plain
 
 GIB = 2**30
 
@@ -154,7 +155,9 @@ class FleetView:
     def of_order(self, agent_id: str, target: str) -> Target | None:
         """Return the host or guest that an order was for, if it and its agent still exist."""
         agent = self.agents.get(agent_id)
-        return agent and self._by_order.get((agent_id if target == "host" else agent.cluster_pk or agent_id, target))
+        if agent is None:
+            return None
+        return self._by_order.get((agent_id if target == "host" else agent.cluster_pk or agent_id, target))
 
     def metrics(self, agent_ids: Iterable[str]) -> dict[str, dict[str, Any]]:
         """Return the newest metrics of those agents that are not silent."""
@@ -221,8 +224,8 @@ def missing(noun: str, name: str, known: Iterable[str]) -> NotFound:
     """Return the error for an unknown name, with similar ones."""
     similar = difflib.get_close_matches(name[:64].lower(), sorted(known))
     return NotFound(
-        f"There is no {noun} '{name[:64]}'." + (f" Did you mean {' or '.join(similar)}?" if similar else ""),
-        name=name[:64],
+        f"There is no {noun} '{plain(name[:64])}'." + (f" Did you mean {' or '.join(similar)}?" if similar else ""),
+        name=plain(name[:64]),
     )
 
 

@@ -4,7 +4,7 @@ import difflib
 import re
 import tomllib
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, lru_cache
 from importlib.resources import files
 from typing import Any
 
@@ -31,21 +31,26 @@ class Intent:
 
 
 _TABLE = tomllib.loads(files(__package__).joinpath("intents.toml").read_text())
+REPLIES: dict[str, str] = _TABLE["replies"]
 INTENTS = convert(_TABLE["intent"], list[Intent])
 _PATTERNS = " ".join([*_TABLE["terms"].values(), *_TABLE["flags"], *(text for item in INTENTS for text in item.all)])
 #: Words that patterns name in full and by their beginning, and those that say nothing about the subject.
 _KEYWORDS = set(re.findall(r"(?<![\\a-z])[a-z]{2,}", _PATTERNS + " " + _PATTERNS.replace("s?", "")))
 _STEMS = tuple(re.findall(r"(?<![\\a-z])([a-z]{4,})(?:\\w|\[)", _PATTERNS))
 _COMMON = set(files(__package__).joinpath("words.txt").read_text().split())
-_SPELLED = sorted(
+_SPELLED: list[str] = sorted(
     _KEYWORDS - set(_STEMS) | {"updates", "patches", "security", "backups", "reboot", "quorum", "which", "vulnerable"}
 )
 
 
 @cache
 def _compile(pattern: str) -> re.Pattern[str]:
-    expanded = re.sub(r"\{([a-z]+)\}", lambda found: str(_TABLE["terms"][found[1]]), pattern)
-    return re.compile(rf"(?<!\w)(?:{expanded})(?!\w)")
+    return re.compile(rf"(?<!\w)(?:{expand(pattern)})(?!\w)")
+
+
+def expand(pattern: str) -> str:
+    """Replace the names of terms by their patterns."""
+    return re.sub(r"\{([a-z_]+)\}", lambda found: expand(_TABLE["terms"][found[1]]), pattern)
 
 
 def search(pattern: str, text: str) -> re.Match[str] | None:
@@ -74,6 +79,7 @@ def arguments(intent: Intent | None, text: str) -> dict[str, Any]:
     return found | (intent.arguments if intent else {})
 
 
+@lru_cache(4096)
 def is_word(word: str) -> bool:
     """Return whether a lower-case word belongs to the vocabulary of questions."""
     if "-" in word or "/" in word:
@@ -83,22 +89,15 @@ def is_word(word: str) -> bool:
     return listed or (word.isalpha() and (word.startswith(_STEMS) or match(word) is not None))
 
 
+@lru_cache(1024)
 def corrected(word: str) -> str:
     """Return the keyword of which a word is a misspelling, or the word."""
     if len(word) < 4 or not word.isalpha():
         return word
-    similar = difflib.get_close_matches(word, _SPELLED, 3, 0.8)
-    return next(
-        (
-            item
-            for item in similar
-            if sorted(item) == sorted(word)
-            or (
-                len(item) > 4
-                and item[0] == word[0]
-                and abs(len(item) - len(word)) <= 1
-                and difflib.SequenceMatcher(None, item, word).ratio() > 0.85
-            )
-        ),
-        word,
-    )
+    for keyword in difflib.get_close_matches(word, _SPELLED, 3, 0.8):
+        is_alike = len(keyword) > 4 and keyword[0] == word[0] and abs(len(keyword) - len(word)) <= 1
+        if sorted(keyword) == sorted(word) or (
+            is_alike and difflib.SequenceMatcher(None, keyword, word).ratio() > 0.85
+        ):
+            return keyword
+    return word

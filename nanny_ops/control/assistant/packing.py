@@ -9,7 +9,7 @@ from nanny_ops.control.assistant.fleet_view import Target
 
 
 class Layout:
-    """Where each guest is. Guests that share a group are never moved onto the same node."""
+    """Where each guest is. Guests that share a group are moved onto the same node only after a failure."""
 
     def __init__(
         self, capacity: Mapping[Target, float], homes: Mapping[Target, Target], groups: Mapping[Target, Sequence[str]]
@@ -37,7 +37,7 @@ class Layout:
         loads = [self._load(node) for node in self.capacity]
         return 100 * (max(loads) - min(loads))
 
-    def without(self, lost: Collection[Target]) -> tuple[Self, list[Target]]:
+    def without(self, lost: Collection[Target], *, apart: bool = False) -> tuple[Self, list[Target]]:
         """Place the guests of some nodes on the others, best fit decreasing; also return those that fit nowhere."""
         layout, stranded = self._copy(), []
         for node in lost:
@@ -46,7 +46,7 @@ class Layout:
             (item for node in lost for item in self.guests[node]), key=lambda item: -self._memory[item]
         ):
             by_room = sorted(layout.free, key=layout.free.__getitem__)
-            if best := next((node for node in by_room if layout._fits(guest, node)), None):
+            if best := next((node for node in by_room if layout._fits(guest, node, apart=apart)), None):
                 layout._put(guest, best)
             else:
                 stranded.append(guest)
@@ -60,13 +60,13 @@ class Layout:
         """Yield layouts with one node less each, emptying the least used ones, while all guests fit."""
         layout = self
         for node in sorted(self.capacity, key=lambda node: self.capacity[node] - self.free[node])[:-1]:
-            fewer, stranded = layout.without([node])
+            fewer, stranded = layout.without([node], apart=True)
             if not stranded:
                 layout = fewer
                 yield layout
 
     def balancings(self, most: int) -> Iterator[Self]:
-        """Yield layouts with one move more each, from the fullest node to the emptiest, while that narrows their gap."""
+        """Yield layouts with one move more each, from the fullest node to the emptiest, while their gap narrows."""
         layout = self
         for _ in range(most):
             source, sink = max(layout.capacity, key=layout._load), min(layout.capacity, key=layout._load)
@@ -92,10 +92,10 @@ class Layout:
     def _load(self, node: Target) -> float:
         return 1 - self.free[node] / self.capacity[node]
 
-    def _fits(self, guest: Target, node: Target) -> bool:
+    def _fits(self, guest: Target, node: Target, *, apart: bool = True) -> bool:
         if self._memory[guest] > self.free[node] or 0 < self._cores[node] < self._cores[guest]:
             return False
-        return not any(self._members[node, group] for group in self._groups[guest])
+        return not (apart and any(self._members[node, group] for group in self._groups[guest]))
 
     def _put(self, guest: Target, node: Target) -> None:
         self.guests[node].append(guest)

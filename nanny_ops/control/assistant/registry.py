@@ -51,7 +51,7 @@ _MODULES = (
     reboot,
     investigation,
 )
-TOOLS = {tool.name: tool for module in _MODULES for tool in module.TOOLS}
+TOOLS: dict[str, Tool] = {tool.name: tool for module in _MODULES for tool in module.TOOLS}
 
 
 def find(name: str) -> Tool:

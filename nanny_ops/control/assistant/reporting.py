@@ -19,7 +19,7 @@ def write(state: RunState) -> Report:
     parts = [escape(triage.reply)] if triage.reply else []
     shown: dict[str, Evidence] = {}
     for evidence in state.evidence:  # a proposal repeats its estimate
-        shown.setdefault(evidence.result.summary, evidence)
+        shown.setdefault(render(evidence.result), evidence)
     parts += [render(evidence.result, evidence.id) for evidence in shown.values()]
     if not parts:
         parts = [f"{escape(name)}: {text[:QUOTED]}" for name, text in state.references.items()]

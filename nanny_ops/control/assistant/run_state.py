@@ -1,6 +1,6 @@
 """What the executor of runs passes to the assistant, and stores after each step."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -19,6 +19,8 @@ STEPS = {
     "actions": "ActionsSubAgent",
     "report": "ReportingSubAgent",
 }
+#: As the ``targets`` of a call: those that the calls before it have found.
+PREVIOUS = "$previous"
 #: Stores an event of a step, given its type and data.
 Emit = Callable[[str, dict[str, Any]], Awaitable[None]]
 
@@ -85,6 +87,12 @@ class RunState:
     def pending_actions(self) -> list[Action]:
         """Return the actions that need an approval."""
         return [action for found in self.findings for action in found.steps if action.requires_approval]
+
+    def found_by(self, evidence: Sequence[Evidence]) -> list[str]:
+        """Return what "them" means after some calls: all that they found, unless the last has narrowed that down."""
+        calls = self.results.triage.tool_recommendations[: len(evidence)] if self.results.triage else []
+        narrows = calls and calls[-1].arguments.get("targets") == [PREVIOUS]
+        return list(dict.fromkeys(name for item in evidence[-1 if narrows else 0 :] for name in item.result.subjects))
 
     def skips(self, step: str) -> bool:
         """Return whether triage has found a step unnecessary."""

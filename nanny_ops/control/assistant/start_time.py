@@ -57,7 +57,7 @@ def _read(text: str, now: datetime) -> datetime:
         [5, 6] if "weekend" in text else range(7)
     )
     days = [today + timedelta(days=ahead) for ahead in range(1 if "next" in text else -1, 9)]
-    earliest = now - DURATION if text in {"tonight", "overnight"} else now
+    earliest = today if text in {"tonight", "overnight"} else now
     return next(day + time for day in days if day.weekday() in named and day + time > earliest)
 
 

@@ -127,7 +127,7 @@ def _calls_of(plan: Triage, step: str) -> list[ToolCall]:
 
 
 def _plan(evidence: Sequence[Evidence], advice: Sequence[Recommendation]) -> list[Action]:
-    """Number the proposed actions, followed by the recommendations as steps for an admin."""
+    """Return the proposed actions with their ids, followed by the recommendations as steps for an admin."""
     steps = [action for item in evidence for action in item.result.actions]
     steps += [
         Action(
@@ -163,12 +163,9 @@ def _remember(state: RunState) -> Memory:
             unresolved=next(iter(plan.entities.get("unresolved", [])), None),
         )
     investigations = [key for item in state.evidence if (key := item.result.figures.get("investigation_id"))]
-    # After "idle or oversized", "them" means both; after a call that narrows the one before, only what is left.
-    narrows = plan.tool_recommendations[-1].arguments.get("targets") == [triage.PREVIOUS]
-    subjects = [name for item in state.evidence[-1 if narrows else 0 :] for name in item.result.subjects]
     return Memory(
         question=state.question[:MAX_QUESTION],
         calls=plan.tool_recommendations,
-        subjects=list(dict.fromkeys(subjects)),
+        subjects=state.found_by(state.evidence),
         investigation_id=investigations[-1] if investigations else old.investigation_id,
     )

@@ -86,7 +86,8 @@ def tally(verdicts: Sequence[Verdict], args: Check, yes: str, no: str, unknown_w
     if len(known) == 1:
         summary = f"{known[0].ref} {_singular(yes if found else no)}."
     elif found:
-        summary = f"{len(found)} of {len(known)} {noun_of(known)} {_singular(yes) if len(found) == 1 else yes}."
+        summary = f"{len(found)} of {len(known)} {noun_of(known)} {_singular(yes) if len(found) == 1 else yes}"
+        summary += f": {listed(found)}." if len(found) <= NAMED else "."
     else:
         summary = f"{'' if unknown else 'All '}{len(known)} {noun_of(known)} {no}."
     shown = set(known if len(known) == 1 or (len(known) <= NAMED and not found) else found)

@@ -11,8 +11,7 @@ from msgspec import to_builtins
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.fleet_view import FleetView
-from nanny_ops.control.assistant.run_state import STEPS, Context, Emit, RunState
-from nanny_ops.control.assistant.triage import PREVIOUS
+from nanny_ops.control.assistant.run_state import PREVIOUS, STEPS, Context, Emit, RunState
 from nanny_ops.control.store import operation as orders
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict, NannyError
@@ -60,8 +59,8 @@ class ToolCalls:
             self.limit = "The time limit was reached."
         if self.limit:
             return
-        if call.arguments.get("targets") == [PREVIOUS] and earlier and earlier[-1].result.subjects:
-            call = replace(call, arguments={**call.arguments, "targets": earlier[-1].result.subjects})
+        if call.arguments.get("targets") == [PREVIOUS] and (found := self.state.found_by(earlier)):
+            call = replace(call, arguments={**call.arguments, "targets": found})
         key, started = f"E{len(earlier) + 1}", time.monotonic()
         event: dict[str, Any] = {
             "tool_call_id": f"{self.context.run_id}-{key}",

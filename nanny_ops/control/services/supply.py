@@ -86,7 +86,7 @@ def gibibytes(size: object) -> float | None:
 
 def _require_free(names: dict[str, int], name: str, own_id: int | None) -> None:
     if names.get(name, own_id) != own_id:
-        raise RecordExists(f"The option '{name}' exists; change it with PUT /api/supply-catalog/{names[name]}.")
+        raise RecordExists(f"The option '{name}' exists with the id {names[name]}; replace or remove it.")
 
 
 def _check(request: SupplyRequest) -> None:

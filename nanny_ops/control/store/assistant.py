@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from sqlalchemy import Row, case, func, select
+from sqlalchemy import case, func, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import order_events
@@ -24,7 +24,7 @@ def package_names(tx: Tx, teams: Collection[str]) -> set[str]:
 
 def package_rows(
     tx: Tx, teams: Collection[str], targets: Collection[str], names: Collection[str] | None, *, pending: bool
-) -> Sequence[Row[Any]]:
+) -> Sequence[Any]:
     """Return agent, target, name, installed version, candidate and security flag; ``names`` None means all."""
     columns = ("agent_id", "target", "name", "installed", "candidate", "security")
     chosen = packages.c.team_id.in_(teams) & (packages.c.installed != "")
@@ -36,7 +36,7 @@ def package_rows(
     return tx.connection.execute(select(*(packages.c[name] for name in columns)).where(chosen)).all()
 
 
-def day_summaries(tx: Tx, scope: str, objects: Collection[str], first_day: int) -> Sequence[Row[Any]]:
+def day_summaries(tx: Tx, scope: str, objects: Collection[str], first_day: int) -> Sequence[Any]:
     """Return object, day and summary, and the whole day where a release without summaries has rolled it up."""
     days = usage_days.c
     query = select(days.object, days.day, days.summary, case((days.summary.is_(None), days.body)))
@@ -51,7 +51,7 @@ def last_metrics(tx: Tx, agent_ids: Collection[str]) -> dict[str, bytes]:
     return {agent_id: body for agent_id, body in rows if body is not None}
 
 
-def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: int) -> Sequence[Row[Any]]:
+def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: int) -> Sequence[Any]:
     """Return the newest orders of a kind, without dry runs."""
     columns = ("id", "agent_id", "target", "status", "outcome", "reason", "created_at")
     chosen = operations.c.team_id.in_(teams) & (operations.c.kind == kind) & (operations.c.created_at >= since)
@@ -60,7 +60,7 @@ def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: i
     return tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(limit)).all()
 
 
-def tool_results(tx: Tx, teams: Collection[str], type_: str, since: int, limit: int) -> Sequence[Row[Any]]:
+def tool_results(tx: Tx, teams: Collection[str], type_: str, since: int, limit: int) -> Sequence[Any]:
     """Return name, duration and success of the newest calls of tools."""
     event, data = order_events.c, order_events.c.data
     recent = event.seq > select(func.max(event.seq) - RECENT_EVENTS).scalar_subquery()

@@ -66,7 +66,11 @@ def ha_status(view: FleetView, args: Check) -> ToolResult:
     ]
     result = tally(verdicts, args, "are managed by HA", "are not managed by HA", "no agent reports it", GUESTS)
     failing = [guest for guest, state in states.items() if state in HA_TROUBLE]
-    return extend(result, f"In error or recovery: {listed(failing)}." if failing else "", failing=len(failing))
+    return extend(
+        result,
+        f"In error or recovery: {listed(failing)}." if failing else "None is in an error state." * any(states.values()),
+        failing=len(failing),
+    )
 
 
 def ceph_health(view: FleetView, args: Filter) -> ToolResult:

@@ -58,7 +58,7 @@ def snapshot_age_audit(view: FleetView, args: SnapshotCheck) -> ToolResult:
     if args.invert or not rows:
         return result
     rows.sort(key=lambda row: -(row["age_days"] or 0))
-    return extend(replace(result, rows=rows), f"{count(len(rows), 'snapshot')} in all.", snapshots=len(rows))
+    return extend(replace(result, rows=rows), f"Snapshots found: {len(rows)}.", snapshots=len(rows))
 
 
 def replication_status(view: FleetView, args: Check) -> ToolResult:

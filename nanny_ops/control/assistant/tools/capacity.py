@@ -10,6 +10,7 @@ from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target, missi
 from nanny_ops.control.assistant.target_filter import Amount, Days, Filter, Names
 from nanny_ops.control.assistant.tool import (
     GUESTS,
+    NAMED,
     NODES,
     STORAGES,
     Tool,
@@ -37,14 +38,14 @@ class Room(Filter):
 class StorageFilter(Filter):
     """Selects storages by node and name."""
 
-    storages: Names = []
+    storages: Names = Field(default=[])
     above: Amount = Field(default=85, description="Percent from which a storage counts as full")
 
 
 class Forecast(Filter):
     """Selects storages and nodes, or with a kind or names the disks of guests."""
 
-    storages: Names = []
+    storages: Names = Field(default=[])
     resource: Literal["all", "disk", "memory"] = "all"
     days: Days = 7
 
@@ -101,7 +102,9 @@ def storage_pools(view: FleetView, args: StorageFilter) -> ToolResult:
     full, unknown = sum(share >= args.above for share in known.values()), [item for item in shares if item not in known]
     summary = f"{ranked[0].ref} is {known[ranked[0]]:g}% full, with {rows[0]['free_gib']:g} GiB free."
     if len(known) > 1:
-        summary = f"{full} of {len(known)} storages {'is' if full == 1 else 'are'} at least {args.above:g}% full. Fullest: {summary}"
+        names = f": {listed(ranked[:full])}" if 1 < full <= NAMED else ""
+        summary = f"{summary[:-1]}; {full} of {len(known)} storages {'is' if full == 1 else 'are'} "
+        summary += f"at {args.above:g}% or more{names}."
     summary += f" Unknown for {listed(unknown)}." if unknown else ""
     return ToolResult(
         summary=summary, rows=rows, figures={"matching": full, "unknown": len(unknown)}, sources=[STORAGES]

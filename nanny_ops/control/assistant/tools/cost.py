@@ -32,7 +32,10 @@ from nanny_ops.protocol.assistant import Recommendation, ToolResult
 CPU_MARGIN, MEMORY_MARGIN, MIN_SAVING = 1.3, 1.15, 0.1
 #: GiB to which memory is rounded up where the catalog has no shapes.
 MEMORY_STEP = 0.5
-NO_PRICE = "the supply catalog has no price for this. Add one, such as: nanny-ops supply add server --type node --hourly-rate RATE --currency EUR"
+NO_PRICE = (
+    "the supply catalog has no price for this. Add one, such as: "
+    "nanny-ops supply add server --type node --monthly-rate RATE --currency EUR"
+)
 
 
 class Estimate(Filter):
@@ -84,6 +87,7 @@ def cost_estimator(view: FleetView, args: Estimate) -> ToolResult:
     rows = [
         item.row(per_hour=round(sum(costs[item]), 4), cost=round(sum(costs[item]) * args.hours, 2)) for item in ranked
     ]
+    result = extend(result, f"The most expensive is {ranked[0].ref}." if len(ranked) > 1 else "")
     if unpriced := [target for target in targets if target not in costs]:
         result = extend(result, f"No size, or no price in {prices.currency}, for {listed(unpriced)}.")
     return replace(result, rows=rows, subjects=refs(ranked), sources=[CATALOG, GUESTS])
@@ -162,9 +166,10 @@ def _new_guest(view: FleetView, prices: PriceList, args: Estimate) -> ToolResult
 def _total(name: str, compute: float, storage: float, hours: float, currency: str) -> ToolResult:
     hourly, cost = round(compute + storage, 6), round((compute + storage) * hours, 2)
     period = "a month" if hours == HOURS_PER_MONTH else f"for {count(hours, 'hour')}"
+    limits = "" if storage else ", without storage"
     breakdown = {"compute": round(compute, 6), "storage": round(storage, 6)}
     return ToolResult(
-        summary=f"Cost of {name}: {cost:.2f} {currency} {period} ({hourly:g} an hour){'' if storage else ', without storage'}.",
+        summary=f"Cost of {name}: {cost:.2f} {currency} {period} ({hourly:g} an hour){limits}.",
         figures={
             "estimated_cost_per_hour": hourly,
             "cost_breakdown": breakdown,

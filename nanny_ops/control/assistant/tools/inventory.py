@@ -10,6 +10,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Check, Filter, system_of
 from nanny_ops.control.assistant.tool import (
     GUESTS,
+    NAMED,
     NODES,
     Tool,
     Verdict,
@@ -71,19 +72,21 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
     among = args.model_copy(update={"status": "any"}).machines(view)
     found = among if len(among) == 1 and args.targets else args.matching(view)
     rows = [_row(view, target, args) for target in found]
-    if len(among) == 1 and found == among:
+    if len(among) == 1 and args.targets:
         summary = _describe(found[0])
     elif args.status in {"any", "template"}:
         groups = [[target for target in found if bool(target.vmid) == is_guest] for is_guest in (False, True)]
         summary = " ".join(_census(group) for group in groups if group) or "There are no templates."
     else:
         state = {"running": "up", "stopped": "down", "unknown": "in an unknown state"}[args.status]
-        summary = f"{len(found)} of {len(among)} {noun_of(among)} {'is' if len(found) == 1 else 'are'} {state}."
+        summary = f"{len(found)} of {len(among)} {noun_of(among)} {'is' if len(found) == 1 else 'are'} {state}"
+        summary += f": {listed(found)}." if 0 < len(found) <= NAMED else "."
         if args.status != "unknown" and (unknown := [target for target in among if target.status == "unknown"]):
             summary += f" Unknown for {listed(unknown)}: no agent reports them."
     if args.group_by != "none":
         keys = (system_of(view, item) if args.group_by == "system" else getattr(item, args.group_by) for item in found)
         rows = [{args.group_by: key or "unknown", "count": number} for key, number in Counter(keys).most_common()]
+        summary += f" By {args.group_by}: " + some([f"{row[args.group_by]} {row['count']}" for row in rows]) + "."
     sources = sorted({GUESTS if target.vmid else NODES for target in among})
     figures = {"matching": len(found)}
     return ToolResult(summary=summary, rows=rows, figures=figures, subjects=refs(found), sources=sources)

@@ -96,8 +96,8 @@ def guest_metrics(view: FleetView, args: Ranking) -> ToolResult:
         return ToolResult(summary=f"Not running: {listed(chosen)}.", subjects=refs(chosen), sources=[GUESTS])
     past = args.days and column in _ALWAYS[:3]
     values = _peaks(view, targets, args.days) if past else {target: _readings(target) for target in targets}
-    name = f"peak {name} in {count(args.days, 'day')}" if past else name
-    known = {target: row[column] for target, row in values.items() if row.get(column) is not None}
+    name = f"{args.days}-day peak of {name}" if past else name
+    known = {target: value for target, row in values.items() if (value := row.get(column)) is not None}
     if not known:
         return insufficient(f"the {name} of {listed(targets)} is not known.", GUESTS)
     ranked = sorted(known, key=lambda target: known[target], reverse=not args.lowest)

@@ -38,7 +38,7 @@ class Patch(Filter):
 
     packages: Names = Field(default=[], description="Only this software, such as openssl")
     security_only: bool = False
-    reboot: bool = Field(default=False, description="Reboot where the update requires it")
+    reboot: bool = Field(default=False, description="Reboot where an update requires it, except nodes")
     when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
     window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
 
@@ -112,7 +112,7 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
     )
     return RolloutRequest(
         policy=policy,
-        reboot="if-required" if args.reboot else "never",
+        reboot="if-required" if args.reboot and not targets[0].is_node else "never",
         select=_select(targets),
         window=args.window or "",
         team_id=targets[0].team_id,
@@ -197,6 +197,8 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
         f"Patching {listed(targets)} {proposal.when} takes about {count(figures['minutes'], 'minute')} ({basis}): "
         f"{count(figures['updates'], 'update')}, {count(figures['snapshots'], 'snapshot')}, {reboots}."
     )
+    if any(target.is_node for target in targets):
+        summary += " Nodes are not rebooted; 'nanny-ops maintenance' does that after moving their guests."
     prices = PriceList(view)
     rates = [prices.compute(item, item.cores, item.memory) if item.vmid else prices.node(item) for item in targets]
     if None not in rates:
@@ -223,7 +225,10 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
     request, names = replace(plan.request, plan_hash=plan.hash), some(refs(targets), PREVIEWED)
     oldest = min(item.dry_run_at or "" for item in _planned(plan))[:16].replace("T", " ")
     dry_run = Action(
-        step_id=plan.hash, kind="patch_dry_run", target=listed(targets), preview=f"Dry run: done, {oldest} UTC or later"
+        step_id=plan.hash,
+        kind="patch_dry_run",
+        target=listed(targets),
+        preview=f"Dry run, done already (oldest: {oldest} UTC)",
     )
     what = (
         some(request.policy.only, PREVIEWED) or f"all packages with {'security ' * request.policy.security_only}updates"

@@ -60,7 +60,8 @@ def node_loss(view: FleetView, args: Loss) -> ToolResult:
     rows.sort(key=lambda row: row["lost_node"] not in critical)
     summary = "Any one node may fail: quorum holds and its guests fit into the memory of the others."
     if critical:
-        summary = f"The loss of {len(critical)} of {count(len(rows), 'node')} ({some(critical)}) would end quorum or leave guests without room."
+        summary = f"The loss of {len(critical)} of {count(len(rows), 'node')} ({some(critical)}) "
+        summary += "would end quorum or leave guests without room."
     managed, guests = sum(row["under_ha"] for row in rows), sum(row["guests"] for row in rows)
     summary += f" HA would restart {managed} of {count(guests, 'running guest')}."
     return _join([ToolResult(summary=summary, rows=rows, subjects=critical)] if rows else [], unknown)
@@ -76,8 +77,9 @@ def advanced_optimization_for_core_function(view: FleetView, args: Placement) ->
         summary = f"{_name(layout)}: no node can be emptied while keeping room for the loss of another."
         if emptied:
             summary = (
-                f"{_name(layout)}: the guests fit on {len(best.capacity)} of {len(layout.capacity)} nodes, with room for "
-                f"the loss of one. Emptying {listed(emptied)} takes {count(len(best.moves), 'migration')}."
+                f"{_name(layout)}: the guests fit on {len(best.capacity)} of {len(layout.capacity)} nodes, "
+                "with room for the loss of one. "
+                f"Emptying {listed(emptied)} takes {count(len(best.moves), 'migration')}."
             )
             if not all(_keeps_quorum(view, layout, [*emptied, node]) for node in best.capacity):
                 summary += " Keep emptied nodes running: after a failure quorum needs their votes."
@@ -122,8 +124,9 @@ def _trade_off(layout: Layout, prices: PriceList, args: Objectives) -> ToolResul
     ]
     front = sorted(pareto_front(points), key=scores.__getitem__)
     best = rows[front[0]]
-    summary = f"{_name(layout)}: assigned memory differs by {rows[0]['imbalance_percent']:g} percentage points between nodes. "
-    change = f"With {count(best['migrations'], 'migration')} it would be {best['imbalance_percent']:g}, on {count(best['nodes'], 'node')}."
+    summary = f"{_name(layout)}: the nodes' assigned memory is {rows[0]['imbalance_percent']:g} points apart. "
+    change = f"With {count(best['migrations'], 'migration')} it would be {best['imbalance_percent']:g}, "
+    change += f"on {count(best['nodes'], 'node')}."
     summary += change if front[0] else "No migration is worth its cost."
     return ToolResult(
         summary=summary, rows=[rows[place] for place in front], recommendations=_migrations(plans[front[0]])
@@ -205,8 +208,9 @@ def _loss(view: FleetView, layout: Layout, lost: Sequence[Target]) -> ToolResult
     ]
     restarted = sum(_is_managed(guest) and guest not in bound for guest in after.moves) if quorum else 0
     summary = (
-        f"Without {listed(lost)}, quorum {'holds' if quorum else 'is lost unless a QDevice votes'}. The other nodes have "
-        f"memory for {len(after.moves)} of {count(len(guests), 'running guest')}; HA would restart {restarted}."
+        f"Without {listed(lost)}, quorum {'holds' if quorum else 'is lost unless a QDevice votes'}. "
+        f"The other nodes have memory for {len(after.moves)} of {count(len(guests), 'running guest')}; "
+        f"HA would restart {restarted}."
     )
     summary += f" Local disks without replication keep {listed(bound)} from starting elsewhere." if bound else ""
     return ToolResult(summary=summary, rows=rows, subjects=refs(guests))

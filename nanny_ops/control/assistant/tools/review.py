@@ -7,7 +7,7 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Days, Filter, Names
-from nanny_ops.control.assistant.tool import GUESTS, NODES, UPKEEP, Tool, count, listed, percent, refs, some
+from nanny_ops.control.assistant.tool import GUESTS, NAMED, NODES, UPKEEP, Tool, count, listed, percent, refs, some
 from nanny_ops.control.assistant.tools import activity, availability, backups, capacity, inventory, nodes, updates
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.store import assistant as store
@@ -75,7 +75,7 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
         except NotFound:  # the selection has no node, or no guest
             continue
         if result.figures.get("matching"):
-            names = f" ({some(result.subjects, 3)})" if result.subjects and len(targets) > 1 else ""
+            names = f" ({some(result.subjects, 3)})" if len(result.subjects) > NAMED else ""
             rows.append({"check": name, "finding": f"{result.summary.partition('. ')[0].rstrip('.')}{names}."})
             subjects += result.subjects
             sources += result.sources

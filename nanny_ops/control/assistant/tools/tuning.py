@@ -72,7 +72,7 @@ def tool_latency_optimization(view: FleetView, args: Calls) -> ToolResult:
     if not rows:
         return insufficient(f"no tool was called in the last {count(args.days, 'day')}.")
     rows.sort(key=lambda row: -row["p95_ms"])
-    summary = f"In {count(len(found), 'call')}, {rows[0]['tool']} was slowest: {rows[0]['p95_ms']:g} ms at the 95th percentile."
+    summary = f"In {count(len(found), 'call')}, {rows[0]['tool']} was slowest: {rows[0]['p95_ms']:g} ms (p95)."
     advice = [item for row in rows if row["calls"] >= MIN_REQUESTS for item in _latency_advice(row)]
     return ToolResult(summary=summary, rows=rows, recommendations=advice)
 

@@ -125,7 +125,7 @@ def reboot_required(view: FleetView, args: Check) -> ToolResult:
         needed = report.get("reboot_required")
         values = {"reason": some(report.get("reboot_why", [])), "services_to_restart": some(report.get("services", []))}
         verdicts.append((target, needed if needed or is_scanned(view, target) else None, values))
-    return tally(verdicts, args, "need a reboot", "need no reboot", "no current dry run tells", UPKEEP)
+    return tally(verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPKEEP)
 
 
 def end_of_life(view: FleetView, args: Check) -> ToolResult:
@@ -155,11 +155,13 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
         return extend(result, "No dry run has listed such a package; a fix that is newer than the dry runs is unknown.")
+    if result.status != "ok":
+        return extend(result, "Say 'scan them' to get one.")
     if args.invert or not total:
         return result
     if len(found) == 1:
         result = replace(result, rows=[_package_row(package) for packages in found.values() for package in packages])
-    return extend(result, f"{count(total, 'update')} in all.", updates=total)
+    return extend(result, f"Updates found: {total}.", updates=total)
 
 
 def _target_row(view: FleetView, target: Target, packages: Sequence[Package], args: UpdateCheck) -> dict[str, Any]:
