@@ -112,6 +112,7 @@ def main() -> None:
     """Check the request's ``url``, and send its ``message`` if it has one."""
     request = json.load(sys.stdin)
     mimetypes.init()
+    apprise.NotificationManager().load_modules()  # before the guard, which would keep bytecode from being cached
     libraries = (Path(os.__file__).parent, Path(apprise.__file__).parents[1], *map(Path, zoneinfo.TZPATH))
     guard = Guard(libraries)
     sys.addaudithook(guard)

@@ -24,6 +24,7 @@ from nanny_ops.protocol.package_list import plain
 
 #: Investigations that one transaction indexes.
 AT_ONCE = 100
+_ONLY_VALUES = re.compile(r"(?:\{\w+\}|[ :;,()])*")
 ACRONYMS = frozenset({"aaaa", "cpu", "dns", "io", "mtu", "nic", "oom", "pve", "zfs"})
 
 
@@ -41,7 +42,7 @@ def runbook(rule: Rule) -> str:
     parts = [
         f"# {name[0].upper()}{name[1:]}",
         f"{rule.title}.",
-        _list("Signs", (item.say for item in rule.supporting)),
+        _list("Signs", (item.say for item in rule.supporting if not _ONLY_VALUES.fullmatch(item.say))),
         _list("Less likely if", (item.say for item in rule.against)),
         _list("What to do", (step.do for step in rule.plan)),
         _list("Do not", rule.never),

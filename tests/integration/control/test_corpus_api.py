@@ -8,11 +8,12 @@ from nanny_ops.protocol.corpus import MAX_DOCUMENT
 TEXT = "# Tape robot\n\n## Jam\n\nRun `mtx unload && echo <ok>` when the gripper jams.\n"
 
 
-@pytest.mark.rows("K-01", "K-02", "K-03")
+@pytest.mark.rows("K-01", "K-02", "K-03", "ER-11")
 def test_create_list_rename_delete(operator: httpx.Client, viewer: httpx.Client, stranger: httpx.Client) -> None:
     body = {"name": "Site Notes", "description": "Ours", "metadata": {"version": "1.0"}}
     answers = [client.post("/api/corpus/", json=body) for client in (viewer, operator, operator)]
     assert [answer.status_code for answer in answers] == [403, 200, 409]
+    assert answers[2].json()["error"]["code"] == "DB_RECORD_EXISTS"
     made, listed = answers[1].json(), viewer.get("/api/corpus/").json()
     assert made.items() >= {**body, "status": "creating"}.items()
     assert listed[-1] == {**made, "status": "active"}
@@ -49,6 +50,7 @@ def test_documents_are_added_once_found_and_deleted(operator: httpx.Client, stra
     assert operator.get("/api/corpus/search", params=question).json() == []
 
 
+@pytest.mark.rows("ER-24", "ER-25")
 def test_binary_empty_and_large_documents_are_refused(operator: httpx.Client) -> None:
     answers = [
         operator.post("/api/corpus/runbooks/documents", content=body)

@@ -46,7 +46,7 @@ def test_the_analyzer_finds_the_templates_of_a_log(operator: httpx.Client) -> No
     assert {row["template"]: row["count"] for row in rows} == job["result"]["metadata"]["templates"]
 
 
-@pytest.mark.rows("C-03", "C-04")
+@pytest.mark.rows("C-03", "C-04", "ER-22", "ER-23")
 def test_a_file_is_its_owners_until_deleted(server: Server, operator: httpx.Client, admin: httpx.Client) -> None:
     job = generate(operator, "logs", num_logs=1)
     path, result = f"/api/generation/jobs/{job['job_id']}", job["result"]
