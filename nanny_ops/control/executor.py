@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 from importlib import import_module
+from types import ModuleType
 from typing import Any
 
 import structlog
@@ -35,7 +36,7 @@ from nanny_ops.protocol.clock import micros, now
 log = structlog.get_logger()
 #: Seconds that a lease lasts, and between two renewals.
 LEASE, RENEW = 15, 3
-#: Seconds between two reads at least: every event of the fleet wakes the executor.
+#: Seconds to pause after a read without news: every event of the fleet wakes the executor.
 APART = 0.02
 #: Starts of one job at most: it may be the job that kills the process.
 STARTS = 10
@@ -73,6 +74,7 @@ class Executor:
     _ending: set[str] = field(default_factory=set)
     _more: asyncio.Event = field(default_factory=asyncio.Event)
     _loop: "asyncio.Task[None] | None" = None
+    _modules: dict[str, ModuleType] = field(default_factory=dict)
     _started_at: int = 0
 
     def start(self) -> None:
@@ -96,8 +98,8 @@ class Executor:
             with contextlib.suppress(Unavailable):  # the leases lapse instead
                 await self.database.write(release)
 
-    async def step(self) -> bool:
-        """Interrupt, renew and start what is due; return whether any job is open."""
+    async def step(self) -> list[OpenJob]:
+        """Interrupt, renew and start what is due; return the open jobs as they were before."""
         found = await self.database.read(lambda tx: store.list_open(tx, self.performers))
         held = {job.id: job for job in found if job.claim == self._holder and job.id in self._tasks}
         for lost in self._tasks.keys() - held.keys() - self._ending:
@@ -111,7 +113,7 @@ class Executor:
             if (order := await self.database.write(claim, durable=False)) is not None:
                 task = self._tasks[order.id] = asyncio.create_task(self._run(order), name=order.id)
                 task.add_done_callback(self._forget)
-        return bool(found)
+        return found
 
     def _choose(self, found: Sequence[OpenJob], at: int) -> list[OpenJob]:
         running = Counter(job.kind for job in found if job.id in self._tasks)
@@ -133,19 +135,21 @@ class Executor:
 
     async def _run_forever(self) -> None:
         stop = self.bus.listen(self._more.set)
+        found: list[OpenJob] | None = None
         try:
             while True:
                 self._more.clear()
-                busy = True
+                before, found = found, None
                 try:
-                    busy = await self.step()
+                    found = await self.step()
                 except Unavailable as error:
                     log.warning("jobs not read", reason=error.message)
                 except Exception as error:  # without this task no job would start again
                     log.error("jobs not read", exc_info=error)
-                await asyncio.sleep(APART)
+                if found == before:
+                    await asyncio.sleep(APART)
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(RENEW if busy else None):
+                    async with asyncio.timeout(None if found == [] else RENEW):
                         await self._more.wait()
         finally:
             stop()
@@ -161,9 +165,10 @@ class Executor:
             return RunFailed(f"It was interrupted {STARTS} times; see the control plane's log.", reason="restart")
         name = self.performers[order.kind].module
         try:
-            module = import_module(name)
+            if name not in self._modules:  # the first import takes longer than other requests may wait
+                self._modules[name] = await asyncio.to_thread(import_module, name)
             job = Job(order, self.database, self.settings, self.clock, self.models)
-            result: dict[str, Any] = await module.perform(job)
+            result: dict[str, Any] = await self._modules[name].perform(job)
         except NannyError as error:
             if type(error) is Unavailable:  # the database is away; the job continues when its lease has lapsed
                 raise

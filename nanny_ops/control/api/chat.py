@@ -11,6 +11,7 @@ from nanny_ops.control.api.access import AsAsker, AsListener, AsUser
 from nanny_ops.control.api.realtime import STREAM
 from nanny_ops.control.api.run_stream import RETRY, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.api.state import Control
+from nanny_ops.control.assistant.run_state import STEPS
 from nanny_ops.control.services import chat as service
 from nanny_ops.control.services.message_input import check_key
 from nanny_ops.control.services.turn import Question
@@ -25,7 +26,7 @@ Translation = tuple[ChatEventType, str, dict[str, Any]] | None
 
 
 @router.post("/api/messages", responses={409: {"description": "The chat is full, or the key had another message"}})
-async def send_message(
+async def create_message(
     body: ChatRequest,
     who: AsAsker,
     control: Control,
@@ -98,7 +99,9 @@ def encode(event: RunEvent, *, fragments: bool) -> bytes:
 def _progress(type_: str, data: dict[str, Any]) -> Translation:
     step = {"iteration": data.get("number"), "sub_agent": data.get("sub_agent_name")}
     call = {**step, "tool": data.get("tool_name"), "tool_call_id": data.get("tool_call_id")}
-    if type_ == run.REASONING or (type_ == run.STEP_STARTED and data["status"] != "skipped"):
+    if type_ == run.STARTED:  # stands for the first step, whose own event comes a commit later
+        return "thinking", "Reading the question", {"iteration": 1, "sub_agent": STEPS["triage"], "is_reasoning": False}
+    if type_ == run.REASONING or (type_ == run.STEP_STARTED and data["status"] != "skipped" and data["number"] > 1):
         return "thinking", data["message"], {**step, "is_reasoning": type_ == run.REASONING}
     if type_ == run.TOOL_CALL:
         return "tool_call", "", {**call, "arguments": data["tool_args"]}

@@ -68,7 +68,7 @@ async def stream_answer(
     "/message",
     responses={**ASKED, 500: {"description": "The run failed"}, 504: {"description": "The run has not ended in time"}},
 )
-async def ask_assistant(body: AgentQuestion, who: AsAsker, control: Control, key: Key = "") -> AgentAnswer:
+async def create_answer(body: AgentQuestion, who: AsAsker, control: Control, key: Key = "") -> AgentAnswer:
     """Ask a question and wait for the answer."""
     question = Question(
         text=body.message,
@@ -81,7 +81,7 @@ async def ask_assistant(body: AgentQuestion, who: AsAsker, control: Control, key
 
 
 @router.post("/run_agent", dependencies=[INVALID_IS_400], responses={**ASKED, 400: {"description": "Invalid request"}})
-async def start_run(body: RunRequest, who: AsAsker, control: Control, key: Key = "") -> RunProgress:
+async def create_run(body: RunRequest, who: AsAsker, control: Control, key: Key = "") -> RunProgress:
     """Ask a question and return at once. The same ``id`` and question again return the current status."""
     question = Question(
         text=body.query,
@@ -155,7 +155,7 @@ async def cancel_run(
         409: {"description": "The action is decided, has expired, or is not in this plan"},
     },
 )
-async def decide_run_actions(run_id: str, body: Decision, who: AsUser, control: Control) -> DecisionAnswer:
+async def approve_run_actions(run_id: str, body: Decision, who: AsUser, control: Control) -> DecisionAnswer:
     """Approve or deny actions that one of your runs has proposed."""
     return await turn.decide(control, who, run_id, body)
 

@@ -51,7 +51,7 @@ async def update_thread(thread_id: str, body: ThreadRequest, who: AsUser, contro
 
 
 @router.delete("/{thread_id}", responses=MISSING)
-async def archive_thread(thread_id: str, who: AsUser, control: Control) -> ThreadArchived:
+async def delete_thread(thread_id: str, who: AsUser, control: Control) -> ThreadArchived:
     """Archive a thread: it stays readable and takes no more messages. Idempotent."""
     await control.database.write(lambda tx: service.archive(tx, who, thread_id, control.clock()))
     return ThreadArchived()
