@@ -16,7 +16,6 @@ from nanny_ops.control.api.problem import FLAT, from_validation
 from nanny_ops.control.api.state import AsAgent, AsAnyone, AsPerson, Control
 from nanny_ops.control.services import investigation as service
 from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import thread as threads
 from nanny_ops.control.services import transcript as transcripts
 from nanny_ops.control.services.investigator import Turn
 from nanny_ops.control.services.principal import HostAgent, is_legacy
@@ -88,9 +87,7 @@ async def create_investigation(
     if isinstance(who, HostAgent):
         operation = await control.database.write(lambda tx: service.create_own(tx, who, request, control.clock()))
     else:
-        operation, new = await place_order(control, who, "investigation", request, idempotency_key)
-        if new:
-            await control.database.write(lambda tx: threads.create_for_investigation(tx, operation))
+        operation, _ = await place_order(control, who, "investigation", request, idempotency_key)
     return service.KIND.to_response(operation)
 
 

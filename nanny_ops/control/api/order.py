@@ -17,6 +17,7 @@ from nanny_ops.control.api.state import AsAgent, AsPerson, Control, State
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import order as service
 from nanny_ops.control.services import order_kind as kinds
+from nanny_ops.control.services import thread as threads
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import operation as store
 from nanny_ops.control.store.database import Tx
@@ -66,7 +67,14 @@ class Route:
 async def place_order(control: State, person: Person, kind: AnyKind, request: Any, key: str) -> tuple[Operation, bool]:
     """Place an order; return it, and whether it is new. Raises as :func:`service.place` does."""
     request = kinds.find(kind).apply_settings(request, control.settings)
-    return await agent_query.place(control, lambda tx: service.place(tx, person, kind, request, key, control.clock()))
+
+    def place(tx: Tx) -> tuple[Operation, bool]:
+        operation, new = service.place(tx, person, kind, request, key, control.clock())
+        if new and kind == "investigation":
+            threads.create_for_investigation(tx, operation)
+        return operation, new
+
+    return await agent_query.place(control, place)
 
 
 async def list_orders(control: State, person: Person, kind: AnyKind, paging: Page, filters: dict[str, Any]) -> Any:
