@@ -12,7 +12,7 @@ from authlib.integrations.sqla_oauth2 import OAuth2AuthorizationCodeMixin, OAuth
 from authlib.oauth2.rfc6749 import AuthorizationCodeGrant
 from authlib.oauth2.rfc7636 import CodeChallenge
 from authlib.oidc.core import OpenIDCode, UserInfo
-from joserfc.jwk import RSAKey
+from joserfc.jwk import KeySet, RSAKey
 from sqlalchemy import Column, Integer
 from sqlalchemy.orm import declarative_base
 from werkzeug.serving import make_server
@@ -41,6 +41,11 @@ class User:
         return f"id-{self.email}"
 
 
+class Server(AuthorizationServer):
+    def resolve_jwks(self) -> KeySet:
+        return KeySet([flask.current_app.config["KEY"]])
+
+
 class Grant(AuthorizationCodeGrant):
     def save_authorization_code(self, code: str, request: Any) -> None:
         names = ("client_id", "redirect_uri", "scope", "nonce", "code_challenge", "code_challenge_method")
@@ -61,9 +66,6 @@ class IdTokens(OpenIDCode):
     def exists_nonce(self, *_: Any) -> bool:
         return False
 
-    def resolve_client_private_key(self, _client: Client) -> RSAKey:
-        return flask.current_app.config["KEY"]
-
     def get_client_claims(self, _client: Client) -> dict[str, str]:
         return {"iss": flask.request.host_url}
 
@@ -82,9 +84,9 @@ def make_app(redirect_uris: list[str]) -> flask.Flask:
         }
     )
     key = app.config["KEY"] = RSAKey.generate_key(2048, auto_kid=True)
-    server = AuthorizationServer(app, query_client={CLIENT_ID: client}.get, save_token=lambda *_: None)
+    server = Server(app, query_client={CLIENT_ID: client}.get, save_token=lambda *_: None)
     server.codes = {}
-    server.register_grant(Grant, [IdTokens(require_nonce=True), CodeChallenge(required=True)])
+    server.register_grant(Grant, [IdTokens(require_nonce=True), CodeChallenge()])
 
     @app.get("/.well-known/openid-configuration")
     def metadata() -> dict[str, str]:

@@ -14,6 +14,7 @@ from nanny_ops.control.api.socket_frame import Close
 from nanny_ops.control.api.state import State, only_person
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import event as events
+from nanny_ops.control.store import generation
 from nanny_ops.control.store import run as runs
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Internal, NannyError
@@ -40,7 +41,15 @@ def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, b
     more = len(found) == BATCH
     upto = found[-1].seq if more else last
     mine = [event for event in found if event.seq <= upto]
-    return [Item(event.seq, frames.of_event(event), event.owner_id, event.teams) for event in mine], upto, more
+    items = [Item(event.seq, frames.of_event(event), event.owner_id, event.teams) for event in mine]
+    items += [
+        Item(
+            number, [frames.encode("generation:progress", at / 1e6, seq=number, payload=data)], data["user_id"], [team]
+        )
+        for number, team, data, at in generation.progress_events(tx, seq, upto)
+        if owner_id in {"", data["user_id"]}
+    ]
+    return sorted(items), upto, more
 
 
 async def identify(control: State, token: str) -> Person:

@@ -153,7 +153,7 @@ def _check_handshake(control: State, request: HTTPConnection) -> None:
 async def _read_token(control: State, request: HTTPConnection) -> str:
     if ticket := request.query_params.get("ticket"):
         return await tickets.redeem(control.database, control.sessions.keyring, ticket, control.clock())
-    if "authorization" in request.headers:
+    if request.headers.get("authorization", "").lower().startswith("bearer"):  # a proxy may use another scheme
         return bearer(request.headers["authorization"])
     if encoded := _subprotocol(request.scope).removeprefix(SUBPROTOCOL):
         try:

@@ -220,6 +220,17 @@ def test_a_run_that_outlasts_its_request_ends_on_the_socket(plane: ServedApp, pr
         assert until(socket)[-1]["payload"]["status"] == "completed"
 
 
+def test_the_progress_of_a_job_reaches_only_its_owner(plane: ServedApp) -> None:
+    user, body = plane.account(), {"num_logs": 10, "time_range": "1h", "log_types": ["error"]}
+    with plane.socket(user) as socket, plane.socket(plane.account()) as other:
+        job = plane.http.post("/api/generation/logs", json=body, headers=user.headers).json()
+        while (progress := until(socket, "generation:progress")[-1]["payload"])["status"] != "completed":
+            assert progress["progress_percentage"] < 100
+        assert (progress["job_id"], progress["records_generated"]) == (job["job_id"], 10)
+        send(other, "resume", last_seq=0)
+        assert receive(other)["type"] == "resumed"
+
+
 @pytest.mark.rows("W-01", "WX-1")
 def test_a_script_in_chromium(plane: ServedApp, tab: Page) -> None:
     tab.goto(f"{plane.url}/health")
