@@ -45,7 +45,7 @@ class ClusterAccess:
     @property
     def standalone(self) -> bool:
         """Return whether there is no other node."""
-        return sum(row["type"] == "node" for row in self.status) == 1
+        return len([row for row in self.status if row["type"] == "node"]) == 1
 
     @property
     def online(self) -> list[str]:

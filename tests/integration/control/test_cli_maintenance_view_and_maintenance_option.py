@@ -1,0 +1,56 @@
+"""The commands of node maintenance against a control plane, with an agent that answers at once."""
+
+import json
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
+
+import httpx
+import pytest
+from typer.testing import CliRunner
+
+from nanny_ops.cli.proxmox import node
+from nanny_ops.lab.simulated_cluster import SimulatedCluster
+from tests.integration.control.conftest import Agent, Server
+from tests.integration.control.listener import deliver
+from tests.integration.control.test_maintenance_and_drain_api import node_agent
+
+
+@pytest.fixture
+def cluster(server: Server, operator: httpx.Client, enrol: Callable[..., Agent]) -> Iterator[SimulatedCluster]:
+    made, over = SimulatedCluster(["blade1", "blade2", "blade3"], {100: "blade1"}), threading.Event()
+    agent = node_agent(server, enrol, "blade1")
+
+    def answer() -> None:
+        while not over.wait(0.1):
+            for order in operator.get(f"/api/orders?agent_id={agent.id}&status=pending").json()["items"]:
+                if order["kind"] == "patch":
+                    deliver(agent, order["id"], package_list=[{"name": "vim", "version": "9"}])
+                else:
+                    result = asdict(made.answer("blade1", order["spec"]))
+                    agent.client.post(f"/api/drains/{order['id']}/result", json=result)
+
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(answer)
+        yield made
+        over.set()
+        running.result()
+
+
+def test_plan_halt_and_resume(server: Server, operator: httpx.Client, cluster: SimulatedCluster) -> None:
+    env = {"NANNY_URL": server.url, "NANNY_TOKEN": operator.headers["Authorization"].removeprefix("Bearer ")}
+
+    def run(line: str, code: int = 0) -> str:
+        result = CliRunner().invoke(node, ["patch", *line.split()], env=env)
+        assert result.exit_code == code, (result.output, result.exception)
+        return result.stdout
+
+    assert run("blade1").split()[-4:] == ["100", "blade1", "live", "blade2"]
+    cluster.stuck.add(100)
+    halted = json.loads(run("--apply blade1 --reboot never --parallel 3 --watch --json", 1).splitlines()[-1])
+    assert (halted["state"], halted["request"]["parallel"]) == ("halted", 3)
+    assert "Guest 100 did not move." in run(f"show {halted['id'][:20]}")
+    cluster.stuck.clear()
+    assert "1 of 1 nodes are done." in run(f"resume {halted['id']} --watch")
+    assert halted["id"] in run("list")

@@ -1,0 +1,72 @@
+"""Waiting for patches, and the timer unit of the documentation."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from unittest.mock import Mock
+
+import httpx
+import pytest
+import typer
+
+from nanny_ops.cli import patch_wait
+from nanny_ops.errors import Unreachable
+from tests.house.tree import ROOT
+from tests.integration.control.conftest import Agent, Server
+from tests.integration.control.listener import deliver, eventually
+
+PAGE = (ROOT / "docs" / "timers.md").read_text()
+Enrol = Callable[..., Agent]
+
+
+def run_unit(server: Server, operator: httpx.Client, targets: str, ends: list[tuple[Agent, str]]) -> tuple[int, str]:
+    """Run the unit's command on other targets, whose agents report these outcomes."""
+    line = PAGE.replace("\\\n", " ").partition("ExecStart=")[2].partition("\n")[0].replace("$$", "$")
+    line = line.replace("/usr/local/bin", str(Path(sys.executable).parent)).replace("--tag web", targets)
+    token = operator.headers["Authorization"].removeprefix("Bearer ")
+    env = {"PATH": os.defpath, "NANNY_URL": server.url, "NANNY_TOKEN": token}
+
+    def report(agent: Agent, outcome: str) -> None:
+        address = f"/api/patches?agent_id={agent.id}&status=pending"
+        assert eventually(lambda: bool(operator.get(address).json()["items"]), 90)
+        key = operator.get(address).json()["items"][0]["id"]
+        deliver(agent, key, success=outcome == "ok", outcome=outcome, reason="Why.").raise_for_status()
+
+    with ThreadPoolExecutor() as pool:
+        reports = [pool.submit(report, *end) for end in ends]
+        done = subprocess.run(shlex.split(line), env=env, capture_output=True, text=True, timeout=100, check=False)
+    assert not any(item.exception() for item in reports), done
+    assert done.stdout == ""
+    return done.returncode, re.sub(r" \(patch-.*\)", "", done.stderr)
+
+
+def test_success_is_silent(server: Server, operator: httpx.Client, enrol: Enrol) -> None:
+    assert run_unit(server, operator, "--agent timer", [(enrol("timer", platform="debian"), "ok")]) == (0, "")
+
+
+def test_the_worst_end_of_a_batch_counts(server: Server, operator: httpx.Client, enrol: Enrol) -> None:
+    ends = [(enrol(f"cron-{outcome}", platform="debian"), outcome) for outcome in ("ok", "blocked", "partial")]
+    code, text = run_unit(server, operator, '--kind host --name "cron-*"', ends)
+    assert (code, sorted(text.splitlines())) == (13, ["cron-blocked: blocked: Why.", "cron-partial: partial: Why."])
+
+
+def test_no_target_is_no_success(server: Server, operator: httpx.Client) -> None:
+    assert run_unit(server, operator, "--tag no-such", []) == (4, "No target matches the selection.\n")
+
+
+@pytest.mark.rows("F17")
+def test_a_lost_agent_or_control_plane_is_an_unknown_end() -> None:
+    assert [patch_wait.code_of(Mock(outcome="expired", started_at=at)) for at in (None, "2027")] == [10, 17]
+    with pytest.raises(typer.Exit) as ended:
+        patch_wait.Waiter(Mock(wait=Mock(side_effect=Unreachable("Gone."))), True, False).for_order("patch-1", "web1")
+    assert ended.value.exit_code == 17
+
+
+def test_the_documented_codes_are_the_real_ones() -> None:
+    rows = re.findall(r"^\| (\d+) \|(.*)", PAGE, re.MULTILINE)
+    assert {name: int(code) for code, text in rows for name in re.findall(r"`(\w+)`", text)} == patch_wait.CODES

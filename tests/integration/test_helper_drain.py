@@ -1,0 +1,29 @@
+"""A drain through the privileged helper's socket, on a node of the lab."""
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.verbs import DrainJob, StartJob
+from nanny_ops.protocol.drain import DrainSpec, GuestMove
+from tests.integration.test_helper import Helper, folder
+from tests.unit.machine.drain.node import Node, node
+
+__all__ = ["folder", "node"]
+
+
+def test_a_guest_moves_and_the_reading_comes_back(folder: Path, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", node.environ["PATH"])
+    with closing(Helper(folder)) as helper:
+        helper.policy('operations = ["drain"]')
+        helper.start()
+        for action in ("evacuate", "check"):
+            spec = DrainSpec(
+                action=action, maintenance_id="m", guests=[201], moves=[GuestMove(vmid=201, target="pve2")]
+            )
+            helper.ask(StartJob(job=DrainJob(job_id=action, spec=spec, timeout_seconds=600)))
+            result = helper.wait(action).result
+    assert result is not None
+    assert result.reading is not None, result.reason
+    assert {guest.vmid: guest.node for guest in result.reading.guests} == {101: "pve1", 104: "pve1", 201: "pve2"}
