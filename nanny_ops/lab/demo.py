@@ -26,7 +26,7 @@ from nanny_ops.errors import MachineError, NannyError
 from nanny_ops.lab import cleanup, demo_tour, lxc
 from nanny_ops.lab.child_process import Nursery, nursery, show
 from nanny_ops.lab.demo_guest import prepared_image
-from nanny_ops.lab.fleet import LabPlan
+from nanny_ops.lab.fleet import LabPlan, draw_guests
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.lab import Lab, LabNode
 from nanny_ops.lab.mounts import remove_tree
@@ -113,6 +113,7 @@ def running(home: Path, port: int, settings: Mapping[str, str]) -> Iterator[Demo
         lab = Lab(_plan(), home, whole=False)
         image = _image_later(lab)
         with contextlib.closing(stage.http), lab:
+            lab.cluster.storages["local"].kind = "btrfs"  # a directory has no snapshots
             _introduce(lab)
             _enrol(stage, lab, children)
             _add_containers(lab, image)
@@ -229,7 +230,9 @@ def _on(node: str, argv: list[str]) -> list[str]:
 
 def _agent_environ(stage: Stage, lab: Lab, node: LabNode, token_file: Path) -> dict[str, str]:
     policy = stage.home / "policy.toml"
-    policy.write_text(f"{POLICY}commands = {_offline_commands()}\n")
+    # The nodes are this machine, which a click in the console must not patch or reboot.
+    guests = [guest.vmid for guest in draw_guests(lab.plan)]
+    policy.write_text(f"{POLICY}targets = {guests}\ncommands = {_offline_commands()}\n")
     return {
         **_clean(),
         "NANNYAPI_URL": stage.url,

@@ -12,14 +12,26 @@ from nanny_ops.machine.run import run
 #: Seconds for a batch to end.
 PATIENCE = 300
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
+WINDOW = {"name": "saturday", "cron": "0 2 * * sat", "duration_seconds": 3 * 3600, "time_zone": "UTC"}
+TERMS = {
+    "select": {"kinds": ["lxc"]},
+    "policy": {"mode": "apply", "security_only": True, "protect": "prefer-snapshot"},
+    "rings": [{"percent": 25, "bake_seconds": 120}],
+    "approvers": 1,
+}
 
 
 def prepare(http: httpx.Client, lab: Lab) -> str:
-    """Find the updates of all containers and give one a fault; return the suggestions. Raises MachineError."""
+    """Check the containers, plan their rollout, cause a fault; return the suggestions. Raises MachineError."""
     run_batch(http, {"mode": "dry-run"}, {"kinds": ["lxc"]})
+    http.post("/api/windows", json=WINDOW).raise_for_status()
+    http.post("/api/schedules", json={"name": "containers", "window": WINDOW["name"], **TERMS}).raise_for_status()
+    http.post("/api/rollouts", json={"name": "security-updates", **TERMS}).raise_for_status()
     tour = [
         "Overview: see which guests have security updates, and which were never checked.",
         "Guests: tick some, start a dry run, exclude a package, and patch as shown.",
+        "Rollouts: review the plan that waits for you, approve it, and watch its rings.",
+        "Chat: ask which guests have security updates.",
     ]
     if real := [guest for guest in lab.cluster.list_guests() if guest.real]:
         _fill_disk(lab, real[-1].vmid)

@@ -7,10 +7,11 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect
 
+from nanny_ops.control.web.navigation import ENTRIES
 from nanny_ops.lab import demo_tour, lxc
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.demo import EMAIL, Demo, running
-from tests.console import OpenConsole, check_page, chromium, open_console, sign_in
+from tests.console import OpenConsole, check_page, chromium, open_console, sign_in, violations
 from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
 
@@ -186,7 +187,42 @@ def test_ask_why_and_approve_the_action(demo: Demo, page: Page) -> None:
     assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
 
 
+def test_see_the_calendar_and_steer_a_rollout(page: Page) -> None:
+    page.goto("/console/schedules")
+    expect(page.locator("#calendar")).to_be_visible()
+    expect(page.locator("#schedules")).to_contain_text("containers")
+    check_page(page, "calendar")
+    press(page, "Overview", "link")
+    press(page, "Rollout security-updates is awaiting approval", "link")
+    press(page, "Review plan", "link")
+    expect(page.locator("main")).to_contain_text("nanny-demo-tls")
+    press(page, "Approve this plan")
+    expect(page.locator("#rollout-state")).to_contain_text("baking")
+    press(page, "Pause")
+    check_page(page, "rings")
+    press(page, "Halt")
+    press(page, "Overview", "link")
+    expect(page.locator("#attention")).to_contain_text("Rollout security-updates is halted")
+
+
+def test_administer_and_read_the_audit_log(page: Page) -> None:
+    for path, button, fields in (
+        ("users", "Add user", {"E-mail": "new@example.com", "Password": "a long pass phrase"}),
+        ("tokens", "Create token", {"Name": "monitoring"}),
+        ("scripts", "Add script", {"Script name": "cleanup", "Or its content": "#!/bin/sh\n"}),
+        ("settings", "Save patching", {"patch_node_limit": "2"}),
+    ):
+        page.goto(f"/console/{path}")
+        for label, value in fields.items():
+            page.get_by_label(label, exact=True).fill(value)
+        press(page, button)
+    press(page, "Audit log", "link")
+    for words in ("new@example.com", "monitoring", "cleanup", "patch_node_limit"):
+        expect(page.locator("#entries")).to_contain_text(words)
+    assert [entry.url for entry in ENTRIES if not page.request.get(entry.url).ok] == []
+
+
 @pytest.mark.parametrize("name", ["nodes", "agents", "events", "orders", "batches", "investigations", "search"])
 def test_lists_are_accessible(page: Page, name: str) -> None:
     assert page.goto(f"/console/{name}").ok
-    check_page(page, name)
+    assert violations(page) == []

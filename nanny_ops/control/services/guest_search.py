@@ -6,11 +6,11 @@ from datetime import datetime
 from functools import cache
 from typing import Any, Literal, NamedTuple
 
-from nanny_ops.control.services import upkeep
+from nanny_ops.control.services import series, upkeep, usage
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.upkeep import Assessment
 from nanny_ops.control.services.validators import tags
-from nanny_ops.control.store import proxmox, selection
+from nanny_ops.control.store import inventory, proxmox, selection
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.selection import GuestSummary
 
@@ -72,6 +72,21 @@ def load(tx: Tx, who: Person, now: datetime) -> list[Entry]:
             )
         )
     return entries
+
+
+def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, float | None]]:
+    """Return the used fractions of CPU and memory by id, for the running guests of a page."""
+    running = [entry.guest for entry in entries if entry.status == "running"]
+    reporters = inventory.reporters_by_agent(tx, {guest.reported_by for guest in running}).values()
+    readings = {(row.agent_id, row.scope): series.unpack(row.usage) for row in reporters if row.usage}
+    found = {}
+    for guest in running:
+        last, key = readings.get((guest.reported_by, guest.scope)), usage.guest_key(guest.kind, guest.vmid)
+        if last is not None and key in last.keys:
+            values = last.at(last.keys.index(key))
+            used, total = values.get("mem"), values.get("maxmem")
+            found[guest.id] = values.get("cpu"), used / total if total and used is not None else None
+    return found
 
 
 def updates_of(found: Assessment) -> Updates:

@@ -56,7 +56,8 @@ def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
             guest = None
         node = agent.hostname if agent else ""
         target = node if order.target == "host" else order.target.replace(":", "/")
-        name = spec.get("name") or spec.get("playbook") or (guest.name if guest else spec.get("node") or target)
+        nodes = ", ".join(row["name"] for row in (order.result or {})["nodes"]) if order.kind == "maintenance" else ""
+        name = spec.get("name") or spec.get("playbook") or nodes or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
         named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, authors[order.created_by]))
     return named

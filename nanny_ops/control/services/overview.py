@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.services import agent as agent_service
-from nanny_ops.control.services import breaker, fleet, order_history, upkeep
+from nanny_ops.control.services import breaker, fleet, order_history, rollout_view, schedule_view, upkeep
 from nanny_ops.control.services.capacity import bounds_of
 from nanny_ops.control.services.order_history import NamedOrder
 from nanny_ops.control.services.principal import Person
@@ -18,11 +18,15 @@ from nanny_ops.control.store.storage import StorageFilter
 from nanny_ops.control.store.task import TaskFilter
 from nanny_ops.protocol.agent import Agent
 from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.rollout import Rollout
+from nanny_ops.protocol.schedule import Schedule
 
 #: How long a failure needs attention: that of Friday night is still there on Monday.
 FAILURES_FOR = timedelta(days=3)
 #: Examples of each kind.
 SHOWN = 5
+#: States in which a rollout waits for a person, and the schedules that are read.
+STOPPED, MOST_SCHEDULES = ("halted", "awaiting_approval", "paused"), 200
 
 
 @dataclass(frozen=True)
@@ -35,6 +39,9 @@ class Overview:
     failed_tasks: list[dict[str, Any]]
     agents: list[Agent]
     hosts: dict[str, Assessment]
+    rollouts: list[Rollout]
+    maintenances: list[NamedOrder]
+    schedules: list[Schedule]
     failures: list[NamedOrder]
     failure_count: int
     recent: list[NamedOrder]
@@ -48,6 +55,7 @@ def load(tx: Tx, who: Person, settings: Settings, now: datetime) -> Overview:
     resting = breaker.resting(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
     failures, count = orders.standing_failures(tx, order_history.visible(who), micros(now - FAILURES_FOR), SHOWN)
     last_day = order_history.visible(who, since=micros(now - timedelta(days=1)))
+    maintenances, _ = order_history.page(tx, order_history.visible(who, "maintenance", state="open"), fleet.MOST)
     tasks = fleet.tasks(tx, who, SHOWN, 0, TaskFilter(), now).items
     return Overview(
         clusters=fleet.clusters(tx, who, fleet.MOST, 0, "", now).items,
@@ -59,6 +67,9 @@ def load(tx: Tx, who: Person, settings: Settings, now: datetime) -> Overview:
             for row in active
         ],
         hosts=upkeep.assess(tx, active, (), (), now),
+        rollouts=[row for state in STOPPED for row in rollout_view.page(tx, who, SHOWN, 0, state=state)[0]],
+        maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
+        schedules=schedule_view.page(tx, who, MOST_SCHEDULES, 0, "", now)[0],
         failures=order_history.with_names(tx, failures),
         failure_count=count,
         recent=order_history.page(tx, last_day, SHOWN)[0],

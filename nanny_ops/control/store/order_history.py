@@ -58,7 +58,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[l
         for name in ("mode", "unit")
     ]
     succeeded = (later.c.status == Status.COMPLETED) & (later.c.created_at > operations.c.created_at)
-    repeated = select(later.c.id).where(*same, succeeded, later.c.agent_id != "").exists()
+    repeated = select(later.c.id).where(*same, succeeded).exists()
     failed = select(operations.c.id).where(
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )

@@ -40,7 +40,10 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
     found = guest_search.find(entries, query)
     listed = paging.of(found[paging.offset : paging.offset + paging.limit], len(found))
     choices = guest_search.choices(entries, query)
-    return visit.render("guest_list.html", listed=listed, query=query, choices=choices, everyone=len(entries))
+    usage = await visit.control.database.read(lambda tx: guest_search.usage_of(tx, listed.items))
+    return visit.render(
+        "guest_list.html", usage=usage, listed=listed, query=query, choices=choices, everyone=len(entries)
+    )
 
 
 @router.get("/list.csv")

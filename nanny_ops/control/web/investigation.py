@@ -9,7 +9,6 @@ from nanny_ops.control.api.page import Paging
 from nanny_ops.control.services import investigation as service
 from nanny_ops.control.services import order_history, transcript
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.web.order import place
 from nanny_ops.control.web.page import AsVisit, make_router
 from nanny_ops.protocol.investigation import effect
 
@@ -27,7 +26,9 @@ async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
 @router.post("")
 async def create_investigation(visit: AsVisit) -> Response:
     """Start an investigation."""
-    return await place(visit, "investigation")
+    sent = await visit.request.form()
+    made = await api.create_investigation(dict(sent), visit.who, visit.control, str(sent.get("key", "")))
+    return made if isinstance(made, Response) else visit.redirect(f"/console/investigations/{made.id}")
 
 
 @router.get("/{investigation_id}")

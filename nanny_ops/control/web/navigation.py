@@ -29,7 +29,7 @@ ENTRIES = (
     Entry("Fleet", "Nodes", "/console/nodes", "node"),
     Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device",)),
     Entry("Fleet", "Events", "/console/events", "event"),
-    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches",)),
+    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches", "/console/maintenances")),
     Entry("Work", "Schedules", "/console/schedules", "calendar"),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
     Entry("Work", "Investigations", "/console/investigations", "search"),

@@ -7,18 +7,23 @@ from fastapi import Response
 from nanny_ops.control.api import order as api
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.services import order as service
-from nanny_ops.control.services import order_history, order_kind, patch, patch_review
-from nanny_ops.control.store import operation as operations
+from nanny_ops.control.services import order_history, patch, patch_review
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.order_history import State
 from nanny_ops.control.web.download import csv_file
 from nanny_ops.control.web.output import read_progress
-from nanny_ops.control.web.page import AsVisit, Visit, make_router, parse
-from nanny_ops.protocol.operation import GOOD, Kind, Outcome
+from nanny_ops.control.web.page import AsVisit, make_router, parse
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.reboot import RebootRequest
 
 router = make_router()
 #: Kinds that have a page of their own.
-PAGES = {"investigation": "investigations", "rollout": "rollouts", "playbook": "playbook-runs"}
+PAGES = {
+    "investigation": "investigations",
+    "rollout": "rollouts",
+    "playbook": "playbook-runs",
+    "maintenance": "maintenances",
+}
 PACKAGE_COLUMNS = ("name", "old_version", "version", "action", "security", "repository")
 
 
@@ -41,10 +46,9 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
         return visit.redirect(f"/console/{PAGES[order.kind]}/{order.id}")
 
     def read(tx: Tx) -> dict[str, Any]:
-        children = [] if order.agent_id else operations.page(tx, None, visit.who.teams, 200, 0, batch_id=order.id)[0]
-        row, *rows = order_history.with_names(tx, [order, *children])
+        (row,) = order_history.with_names(tx, [order])
         detail = patch.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
-        return {"row": row, "children": rows, "patch": detail, "left": patch_review.left(tx, [order])}
+        return {"row": row, "patch": detail, "left": patch_review.left(tx, [order])}
 
     values = await visit.control.database.read(read)
     progress = await read_progress(visit, order) if order.kind == "patch" else None
@@ -69,13 +73,8 @@ async def cancel_order(visit: AsVisit, order_id: str) -> Response:
 
 @router.post("/reboots")
 async def create_reboot(visit: AsVisit) -> Response:
-    """Order a reboot."""
-    return await place(visit, "reboot")
-
-
-async def place(visit: Visit, kind: Kind) -> Response:
-    """Place the order that a form describes, once however often it is sent, and go to its page."""
+    """Order a reboot, once however often its form is sent."""
     sent = await visit.request.form()
-    request = parse(order_kind.find(kind).request, dict(sent))
-    order, _ = await api.place_order(visit.control, visit.who, kind, request, str(sent.get("key", "")))
-    return visit.redirect(f"/console/{PAGES.get(kind, 'orders')}/{order.id}")
+    request = parse(RebootRequest, dict(sent))
+    order, _ = await api.place_order(visit.control, visit.who, "reboot", request, str(sent.get("key", "")))
+    return visit.redirect(f"/console/orders/{order.id}")

@@ -50,6 +50,15 @@ function onSubmit(event) {
   }
 }
 
+// Sorting and paging would lose the selection if they loaded a new page.
+async function onClick(event) {
+  const link = event.target.closest("form:has([data-selected]) :is(thead a, a[rel])");
+  if (!link || !selected.size || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  await show(link.getAttribute("href"));
+  scrollTo(0, 0);
+}
+
 function addSelection({ target, formData }) {
   const name = target.querySelector("[data-selected]")?.dataset.selected;
   if (!name) return;
@@ -59,6 +68,7 @@ function addSelection({ target, formData }) {
 
 export function start() {
   document.addEventListener("input", onInput);
+  document.addEventListener("click", onClick);
   document.addEventListener("submit", onSubmit);
   document.addEventListener("formdata", addSelection);
   document.addEventListener("console:refreshed", showSelection);

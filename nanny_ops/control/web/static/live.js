@@ -4,7 +4,7 @@ import { listen } from "./stream.js";
 
 const page = document.body.dataset;
 // Milliseconds between two refreshes: at least, and at most, since readings of usage cause no event.
-const PAUSE = 700, LONGEST = 120_000;
+const PAUSE = 700, LONGEST = 300_000;
 let outdated = false, running = false, online = true, timer;
 
 function showConnection(good) {

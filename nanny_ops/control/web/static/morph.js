@@ -1,6 +1,13 @@
 // Updates a part of the page in place, so that focus, selection, scroll position and input are kept.
 
-const isControl = (node) => node.matches("input:not([type=hidden]), select, textarea");
+const edited = new WeakSet();
+document.addEventListener("input", ({ target }) => edited.add(target));
+
+/** Return whether a field holds somebody's input; the page of a refused form has it as the default. */
+function hasInput(node) {
+  if (!node.matches("input:not([type=hidden]), select, textarea")) return false;
+  return edited.has(node) || node.form?.hasAttribute("data-refused");
+}
 
 function isSame(old, fresh) {
   if (old.nodeName !== fresh.nodeName) return false;
@@ -12,7 +19,7 @@ function isSame(old, fresh) {
 function copyAttributes(old, fresh) {
   for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
     const value = fresh.getAttribute(name);
-    if (name === "open" || value === old.getAttribute(name)) continue;
+    if (["open", "aria-busy", "data-refused"].includes(name) || value === old.getAttribute(name)) continue;
     if (value === null) old.removeAttribute(name);
     else old.setAttribute(name, value);
   }
@@ -47,7 +54,7 @@ function morphNode(old, fresh) {
   if (!(old instanceof Element)) {
     if (fresh.data.startsWith(old.data)) old.appendData(fresh.data.slice(old.length));
     else old.data = fresh.data;
-  } else if (!isControl(old)) {
+  } else if (!hasInput(old)) {
     const follows = old.matches(".output") && old.scrollHeight - old.scrollTop - old.clientHeight < 24;
     copyAttributes(old, fresh);
     morphChildren(old, fresh);

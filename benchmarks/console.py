@@ -1,0 +1,121 @@
+"""The console with 3,000 guests and 100,000 orders: first byte, bytes, smoothness, delay of changes, cost at rest."""
+
+import argparse
+import contextlib
+import itertools
+import statistics
+import time
+from pathlib import Path
+
+import httpx
+from playwright.sync_api import Page
+
+from benchmarks import _large_fleet
+from benchmarks._figures import Figure, show
+from benchmarks._plane import EMAIL, Plane, control_plane, enrol
+from benchmarks._process import cpu_seconds
+from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.web.shared_read import KEPT
+from nanny_ops.lab import browser
+from nanny_ops.protocol.clock import now
+
+GUESTS = "/console/guests"
+ROUNDS, CONSOLES = 7, 50
+#: Seconds after which a visible page fetches itself without a change, as in live.js; and of one measurement at rest.
+REFRESH, REST = 300, 36
+TRANSFERRED = "() => performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)"
+OBSERVE = """() => {
+  window.longTasks = 0;
+  new PerformanceObserver((list) => (longTasks += list.getEntries().length)).observe({ type: "longtask" });
+}"""
+#: Playwright's own waiting would run in the page, and count as its work.
+AWAIT_TEXT = """(text) => new Promise((resolve, reject) => {
+  const check = () => document.querySelector("main").textContent.includes(text) && resolve();
+  document.addEventListener("console:refreshed", check);
+  setTimeout(reject, 30000, `${text} did not appear`);
+  check();
+})"""
+
+
+def fill(home: Path) -> None:
+    with contextlib.closing(open_database(Settings(data_dir=home))) as database:
+        prepare(database)
+        _large_fleet.fill(database, now())
+
+
+def first_byte(http: httpx.Client, plane: Plane, name: str, path: str, budget: float | None = None) -> list[Figure]:
+    """Measure a page when no shared read is left."""
+    http.get(path).raise_for_status()
+    waits, costs = [], []
+    for _ in range(ROUNDS):
+        time.sleep(KEPT + 0.1)
+        used, began = cpu_seconds(plane.pid), time.perf_counter()
+        with http.stream("GET", path) as answer:
+            waits.append(time.perf_counter() - began)
+            answer.raise_for_status().read()
+        costs.append(cpu_seconds(plane.pid) - used)
+    return [
+        Figure(f"{name}: first byte", statistics.median(waits) * 1000, "ms", budget),
+        Figure(f"{name}: CPU", statistics.median(costs) * 1000, "ms"),
+    ]
+
+
+def updates(page: Page, plane: Plane) -> list[Figure]:
+    """Let an agent rename guests in the list, one straight after the other."""
+    page.goto(plane.url + GUESTS)
+    page.get_by_text("Live", exact=True).wait_for()
+    size, delays = page.evaluate(TRANSFERRED), []
+    (agent,) = enrol(plane, 1)
+    page.evaluate(OBSERVE)
+    with httpx.Client(base_url=plane.url, headers={"Authorization": f"Bearer {agent.token}"}, timeout=60) as http:
+        for turn in range(20):
+            shared = {"name": f"renamed-{turn}", "node": "extra", "status": "running" if turn % 2 else "stopped"}
+            guests = [{"vmid": vmid, "lxc_id": f"lxc/{vmid}", **shared} for vmid in range(1, 21)]
+            began = time.perf_counter()
+            report = {"at": now().isoformat(), "node": "extra", "lxc": guests}
+            http.post("/api/proxmox/inventory", json=report).raise_for_status()
+            page.evaluate(AWAIT_TEXT, shared["name"])
+            delays.append(time.perf_counter() - began)
+    return [
+        Figure("guests: on the wire, with all files", size / 1000, "kB", 150),
+        Figure("tasks over 50 ms in 20 updates", page.evaluate("() => longTasks"), "tasks", 0),
+        Figure("change until visible, slowest", max(delays), "s", 2),
+    ]
+
+
+def at_rest(http: httpx.Client, plane: Plane, consoles: int) -> float:
+    """Return the percent of a core, while each console has a stream and fetches one of the two largest pages."""
+    with contextlib.ExitStack() as stack:
+        for _ in range(consoles):
+            stack.enter_context(http.stream("GET", "/console/live")).raise_for_status()
+        used, began = cpu_seconds(plane.pid), time.monotonic()
+        for turn, path in zip(range(consoles * REST // REFRESH), itertools.cycle(("/console", GUESTS))):
+            time.sleep(max(0, began + turn * REFRESH / consoles - time.monotonic()))
+            http.get(path).raise_for_status()
+        time.sleep(max(0, began + REST - time.monotonic()))
+        return 100 * (cpu_seconds(plane.pid) - used) / (time.monotonic() - began)
+
+
+def main() -> int:
+    """Measure and print."""
+    parser = argparse.ArgumentParser(prog="./run bench console", description=__doc__)
+    parser.add_argument("--json", action="store_true", help="print JSON")
+    arguments = parser.parse_args()
+    with control_plane(fill) as plane, httpx.Client(base_url=plane.url, timeout=60) as http:
+        http.post("/console/sign-in", data={"email": EMAIL, "password": plane.password})
+        figures = first_byte(http, plane, "guests", GUESTS, 100)
+        figures += first_byte(http, plane, "overview", "/console")
+        figures.append(Figure("at rest, no console", at_rest(http, plane, 0), "% of a core"))
+        figures.append(Figure(f"at rest, {CONSOLES} consoles", at_rest(http, plane, CONSOLES), "% of a core", 5))
+        with browser.launch() as chromium:
+            page = chromium.new_page()
+            page.context.add_cookies(
+                [{"name": name, "value": value, "url": plane.url} for name, value in http.cookies.items()]
+            )
+            figures += updates(page, plane)
+    return show(figures, arguments.json)
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())

@@ -1,0 +1,91 @@
+"""``./run screenshots``: the pictures in docs/images, taken from the console of the demo."""
+
+import argparse
+import base64
+import sys
+import tempfile
+from pathlib import Path
+
+from playwright.sync_api import Page
+
+from nanny_ops.errors import NannyError
+from nanny_ops.lab import browser, demo, demo_tour, lxc
+from nanny_ops.lab.mounts import remove_tree
+
+IMAGES = Path(__file__).parent.parent / "docs" / "images"
+
+
+def main() -> int:
+    """Start the demo, work in its console, and save what it shows."""
+    argparse.ArgumentParser(prog="./run screenshots", description=__doc__).parse_args()
+    if missing := lxc.missing():
+        sys.exit(f"screenshots: real containers are needed. {' '.join(missing)}")
+    home = Path(tempfile.mkdtemp(prefix="nanny-demo-"))
+    try:
+        with demo.running(home, 0, {}) as started:
+            demo_tour.prepare(started.stage.http, started.lab)
+            with browser.launch() as chromium:
+                page = chromium.new_page(base_url=started.stage.url, viewport={"width": 1440, "height": 900})
+                page.set_default_timeout(240_000)
+                page.on("dialog", lambda dialog: dialog.accept())
+                page.request.post("/console/sign-in", form={"email": demo.EMAIL, "password": started.stage.password})
+                _patch(page)
+                _look_around(page)
+    except NannyError as error:
+        sys.exit(f"screenshots: {error}")
+    finally:
+        remove_tree(home)
+    return 0
+
+
+def _patch(page: Page) -> None:
+    page.goto("/console/guests")
+    for name in ("web1", "mail1"):
+        page.get_by_label(f"Select {name}").check()
+    _press(page, "Dry run for selected")
+    _save(page, "dry-run", "#apply")
+    _press(page, "Patch as shown")
+    page.locator("#packages").wait_for()
+    _press(page, "web1")
+    _save(page, "order")
+
+
+def _look_around(page: Page) -> None:
+    _press(page, "Guests", "db1", "Investigate")
+    _save(page, "investigation", "#cause-1")
+    _press(page, "Overview")
+    _save(page, "overview")
+    _press(page, "Schedules")
+    _save(page, "calendar")
+    _press(page, "Rollouts", "security-updates", "Review plan", "Approve this plan")
+    _save(page, "rollout", "#rollout-state:has-text('baking')")
+    page.emulate_media(color_scheme="dark")
+    _press(page, "Guests")
+    _save(page, "guests")
+    _press(page, "db1")
+    _save(page, "guest")
+
+
+def _press(page: Page, *names: str) -> None:
+    for name in names:
+        link, button = (
+            page.get_by_role("link", name=name, exact=True),
+            page.get_by_role("button", name=name, exact=True),
+        )
+        with page.expect_navigation():
+            link.or_(button).first.click()
+
+
+def _save(page: Page, name: str, ready: str = "main") -> None:
+    """Save the window as WebP, a third of the size of PNG, once an element is there."""
+    for selector in (ready, "#connection.ok"):
+        page.locator(selector).wait_for()
+    page.mouse.move(0, 0)
+    taken = page.context.new_cdp_session(page).send("Page.captureScreenshot", {"format": "webp", "quality": 80})
+    IMAGES.mkdir(exist_ok=True)
+    size = (IMAGES / f"{name}.webp").write_bytes(base64.b64decode(taken["data"]))
+    print(f"docs/images/{name}.webp  {size // 1000} kB", flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,169 @@
+"""The console in Chromium: many guests, hostile texts, two people, many tabs, the keyboard, a restart."""
+
+from collections.abc import Iterator
+
+import httpx
+import pytest
+from playwright.sync_api import Page, expect
+
+from nanny_ops.protocol.clock import now
+from tests.console import PHONE, SCREENSHOTS, WIDE, OpenConsole, chromium, fits, open_console, violations
+from tests.console_site import HOSTILE, MARKUP, Reporter
+from tests.integration.control.conftest import STRANGER, Server, email, enrol_by, make_server, sign_in
+
+__all__ = ["chromium", "open_console"]
+pytestmark = pytest.mark.timeout(300)
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """A control plane with 2,500 guests."""
+    server = make_server(tmp_path_factory.mktemp("console") / "data")
+    server.start()
+    try:
+        with sign_in(server, "admin") as admin, enrol_by(server, admin, "pve1").client as agent:
+            Reporter(agent).report(now(), 2500)
+        yield server
+    finally:
+        server.stop()
+
+
+@pytest.fixture
+def api(plane: Server) -> Iterator[httpx.Client]:
+    with sign_in(plane, "operator") as client:
+        yield client
+
+
+def open_guest(page: Page, vmid: int) -> None:
+    page.goto(page.request.get(f"/console/search.json?q={vmid}").json()[0]["url"])
+    expect(page.locator("#connection")).to_have_text("Live")
+
+
+def hold(api: httpx.Client, package: str) -> None:
+    api.post("/api/package-exceptions", json={"package": package, "reason": "test"}).raise_for_status()
+
+
+def test_a_selection_survives_typing_another_name(plane: Server, open_console: OpenConsole) -> None:
+    page = open_console(plane.url)
+    page.goto("/console/guests")
+    expect(page.locator("#count")).to_have_text("2,500 guests")
+    assert 0 < page.evaluate("() => performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)") < 150_000
+    for name in ("app-3499", "app-2222"):
+        page.get_by_label("Find").fill(name)
+        expect(page.locator("tbody th a")).to_have_text([name])
+        page.get_by_label(f"Select {name}").check()
+    page.get_by_role("button", name="Dry run for selected").click()
+    expect(page.locator("#targets tbody th")).to_have_text(["app-2222", "app-3499"])
+
+
+def test_the_keyboard_is_enough(plane: Server, open_console: OpenConsole) -> None:
+    page = open_console(plane.url)
+    page.goto("/console/guests?limit=3")
+    page.keyboard.press("Tab")
+    expect(page.get_by_text("Skip to content")).to_be_focused()
+    page.get_by_label("Select app-1000").press("ArrowDown")
+    page.keyboard.press("Space")
+    expect(page.get_by_label("Select app-1001")).to_be_checked()
+    page.keyboard.press("Control+k")
+    page.keyboard.type("app-317")
+    expect(page.locator("[role=option]").first).to_contain_text("app-3170")
+    page.screenshot(path=SCREENSHOTS / "palette.png")
+    assert violations(page) == []
+    page.keyboard.press("ArrowDown")
+    with page.expect_navigation():
+        page.keyboard.press("Enter")
+    expect(page.locator("h1")).to_have_text("app-3171")
+    page.keyboard.press("Control+k")
+    page.keyboard.type("dark\n")
+    expect(page.locator("html")).to_have_attribute("data-theme", "dark")
+
+
+def test_a_change_reaches_a_colleague_without_disturbing_them(plane: Server, open_console: OpenConsole) -> None:
+    first, second = open_console(plane.url), open_console(plane.url, email("operator"))
+    for page, package in ((first, "nginx"), (second, "half typ")):
+        open_guest(page, 1005)
+        page.get_by_text("Hold a package").click()
+        page.get_by_label("Package", exact=True).fill(package)
+    first.get_by_label("Reason").fill("vendor")
+    first.get_by_role("button", name="Hold").click()
+    expect(second.locator("#holds")).to_contain_text("nginx")
+    expect(second.get_by_label("Package", exact=True)).to_have_value("half typ")
+    expect(second.get_by_label("Package", exact=True)).to_be_focused()
+
+
+def test_more_tabs_than_connections_all_stay_live(plane: Server, api: httpx.Client, open_console: OpenConsole) -> None:
+    context = open_console(plane.url).context
+    tabs = [context.new_page() for _ in range(7)]
+    for tab in tabs:
+        open_guest(tab, 1006)
+    tabs.pop(0).close()
+    hold(api, "containerd")
+    for tab in tabs:
+        expect(tab.locator("#holds")).to_contain_text("containerd")
+
+
+def test_a_page_says_when_it_is_offline_and_catches_up(
+    plane: Server, api: httpx.Client, open_console: OpenConsole
+) -> None:
+    pages = [open_console(plane.url), open_console(plane.url)]
+    pages[1].add_init_script("delete window.SharedWorker")
+    for page in pages:
+        open_guest(page, 1007)
+    plane.stop()
+    try:
+        for page in pages:
+            expect(page.locator("#connection")).to_have_text("Offline")
+    finally:
+        plane.start()
+    hold(api, "postfix")
+    for page in pages:
+        expect(page.locator("#holds")).to_contain_text("postfix")
+        expect(page.locator("#connection")).to_have_text("Live")
+
+
+def test_signing_out_on_a_phone_empties_the_other_tab(plane: Server, open_console: OpenConsole) -> None:
+    other = open_console(plane.url)
+    open_guest(other, 1008)
+    page = other.context.new_page()
+    page.set_viewport_size(PHONE)
+    page.goto("/console/search")
+    page.get_by_label("Menu", exact=True).click()
+    with page.expect_navigation():
+        page.get_by_label("Main").get_by_text("Nodes").click()
+    page.get_by_label("Account menu").click()
+    page.get_by_role("button", name="Sign out").click()
+    expect(other.locator("h1")).to_have_text("Sign in")
+
+
+def hostile_pages(plane: Server) -> list[str]:
+    """Fill another team with hostile texts, and return the pages that show them."""
+    name = HOSTILE[:255]
+    with sign_in(plane, STRANGER) as api, (agent := enrol_by(plane, api, name)).client:
+        reporter = Reporter(agent.client, name, MARKUP)
+        reporter.report(now(), 2, HOSTILE, quorate=0)
+        batch = api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
+        good, bad = (target["operation_id"] for target in batch["targets"])
+        report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
+        reporter.finish(good, name, output=HOSTILE, report=report | {"system": {"id": name, "name": name}})
+        reporter.finish(bad, success=False, outcome="script_failed", reason=HOSTILE[:4096])
+        asked = api.post("/api/investigations", json={"agent_id": agent.id, "issue": HOSTILE[:2000]}).json()
+        found = [f"{noun}/{api.get(f'/api/proxmox/{noun}').json()['items'][0]['id']}" for noun in ("guests", "nodes")]
+    found += [f"orders/{key}" for key in (good, bad, asked["id"])] + [f"batches/{batch['id']}", f"agents/{agent.id}"]
+    return [*found, "", "guests", "nodes", "agents", "orders", "events", "investigations"]
+
+
+def test_hostile_texts_change_no_page_even_without_the_csp(plane: Server, open_console: OpenConsole) -> None:
+    page = open_console(plane.url, email(STRANGER), bypass_csp=True)
+    for path in hostile_pages(plane):
+        assert page.goto(f"/console/{path}").ok, path
+        text = page.locator("main").inner_text()
+        assert (MARKUP[:14] in text, "\u202e" in text) == (True, False), path
+        assert not page.evaluate("() => 'ran' in window || 'injected' in window"), path
+        for size in (PHONE, WIDE):
+            page.set_viewport_size(size)
+            assert fits(page), (path, size)
+        if path.startswith("guests"):
+            page.screenshot(path=SCREENSHOTS / f"hostile-{'list' if path == 'guests' else 'guest'}.png")
+    page.keyboard.press("Control+k")
+    page.keyboard.type("img")
+    expect(page.locator("[role=option]").first).to_contain_text("<img id=injected")

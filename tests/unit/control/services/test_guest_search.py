@@ -1,0 +1,26 @@
+"""Finding guests."""
+
+from datetime import datetime
+
+from nanny_ops.control.services import (
+    guest_search,
+)
+from nanny_ops.control.store.database import Database
+from tests.unit.control.services.batch_site import PERSON, build
+
+
+def test_words_and_filters(database: Database, now: datetime) -> None:
+    build(database, now)
+    entries = database.read_now(lambda tx: guest_search.load(tx, PERSON, now))
+
+    def names(**query: str) -> list[str]:
+        return [entry.guest.name for entry in guest_search.find(entries, guest_search.GuestQuery(**query))]
+
+    assert names(q=" WEB  pve2") == names(q="shop") == names(q="101") == ["web2"]
+    assert names(tag="Web", cluster="lab") == ["web1", "web2"]
+    assert names(tag="we") == names(cluster="other") == names(q="old") == names(updates="up_to_date") == []
+    assert names(node="pve1", sort="name") == ["base", "db1", "vm1", "web1"]
+    assert names(distribution="unknown") == ["vm1"]
+    assert names(status="unknown") == ["dark"]
+    assert "base" not in names(updates="unknown")
+    assert guest_search.choices(entries, guest_search.GuestQuery(tag="gone"))["tag"] == ["db", "gone", "prod", "web"]
