@@ -8,8 +8,7 @@ from fastapi import APIRouter, Header, Query, Request, Response
 
 from nanny_ops.control.api import turn
 from nanny_ops.control.api.access import AsAsker, AsListener, AsUser
-from nanny_ops.control.api.realtime import STREAM
-from nanny_ops.control.api.run_stream import RETRY, Feed, Position, RunStream, check_room, frame
+from nanny_ops.control.api.run_stream import RETRY, STREAM, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.assistant.run_state import STEPS
 from nanny_ops.control.services import chat as service

@@ -7,9 +7,8 @@ from fastapi import APIRouter, Depends, Header, Request, Response
 from nanny_ops.control.api import turn
 from nanny_ops.control.api.access import INVALID_IS_400, AsAsker, AsUser, count_request
 from nanny_ops.control.api.envelope import Envelope, Slice, slicing
-from nanny_ops.control.api.realtime import STREAM
 from nanny_ops.control.api.run_chunk import Chunks
-from nanny_ops.control.api.run_stream import Feed, Position, RunStream, check_room, frame
+from nanny_ops.control.api.run_stream import STREAM, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.api.state import Control, State, reader
 from nanny_ops.control.services import run as service
 from nanny_ops.control.services import thread as threads
