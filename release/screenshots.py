@@ -26,7 +26,7 @@ def main() -> int:
             demo_tour.prepare(started.stage.http, started.lab)
             with browser.launch() as chromium:
                 page = chromium.new_page(base_url=started.stage.url, viewport={"width": 1440, "height": 900})
-                page.set_default_timeout(240_000)
+                page.set_default_timeout(90_000)
                 page.on("dialog", lambda dialog: dialog.accept())
                 page.request.post("/console/sign-in", form={"email": demo.EMAIL, "password": started.stage.password})
                 _patch(page)
@@ -57,13 +57,16 @@ def _look_around(page: Page) -> None:
     _save(page, "overview")
     _press(page, "Schedules")
     _save(page, "calendar")
-    _press(page, "Rollouts", "security-updates", "Review plan", "Approve this plan")
-    _save(page, "rollout", "#rollout-state:has-text('baking')")
     page.emulate_media(color_scheme="dark")
     _press(page, "Guests")
     _save(page, "guests")
     _press(page, "db1")
     _save(page, "guest")
+    page.emulate_media(color_scheme="light")
+    _press(page, "Overview", "Rollout security-updates is awaiting approval", "Review plan", "Approve this plan")
+    if page.get_by_role("button", name="Approve this plan").count():  # the patch above has changed the plan
+        _press(page, "Approve this plan")
+    _save(page, "rollout", "#rollout-state:has-text('baking')")
 
 
 def _press(page: Page, *names: str) -> None:

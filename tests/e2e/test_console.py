@@ -197,6 +197,8 @@ def test_see_the_calendar_and_steer_a_rollout(page: Page) -> None:
     press(page, "Review plan", "link")
     expect(page.locator("main")).to_contain_text("nanny-demo-tls")
     press(page, "Approve this plan")
+    if page.get_by_role("button", name="Approve this plan").count():  # earlier patches have changed the plan
+        press(page, "Approve this plan")
     expect(page.locator("#rollout-state")).to_contain_text("baking")
     press(page, "Pause")
     check_page(page, "rings")

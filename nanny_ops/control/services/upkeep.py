@@ -151,7 +151,8 @@ def assess(
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
     scopes = {item.cluster_pk or item.id for item in hosts} | {item.scope for item in guests}
     targets = {host_key(item.id) for item in hosts} | {f"{item.kind}:{item.vmid}" for item in guests}
-    known = _known(tx, teams, scopes, targets if len(targets) <= NAMED_AT_ONCE else None, {}, now)
+    # Clusters share VMIDs, so few names may stand for many guests; each name is looked up for each agent.
+    known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= NAMED_AT_ONCE else None, {}, now)
     return {item.id: _judge_host(item, known) for item in hosts} | {
         item.id: _judge_guest(item, known, unknown=item.id in mute) for item in guests
     }
