@@ -56,6 +56,8 @@ ELSEWHERE = {
     "errors.model": "unit/control/llm/test_provider.py",
     "errors.proxmox": "unit/machine/proxmox/test_refusal.py",
     "helper.app": "integration/test_helper.py",
+    "lab.browser": "e2e/test_console.py",
+    "lab.demo_tour": "e2e/test_console.py",
     "lab.pve.call": "unit/lab/pve/test_access.py",
     "machine.proxmox.cluster": "unit/machine/proxmox/test_sections.py",
     "protocol.audit": "integration/control/test_audit_api.py",
