@@ -1,0 +1,16 @@
+from nanny_ops.control.assistant import intent, registry
+
+
+def test_the_table_reaches_every_tool_with_arguments_that_it_takes() -> None:
+    assert {tool for entry in intent.INTENTS for tool in entry.tools} == set(registry.TOOLS)
+    for entry in intent.INTENTS:
+        assert bool(entry.tools) != (entry.reply in intent.REPLIES)
+        assert all(entry.arguments.keys() <= registry.find(tool).arguments.model_fields.keys() for tool in entry.tools)
+
+
+def test_only_near_misses_are_corrected() -> None:
+    assert [intent.corrected(word) for word in ("secuirty", "snapshts", "weather")] == [
+        "security",
+        "snapshots",
+        "weather",
+    ]

@@ -1,0 +1,27 @@
+from datetime import timedelta
+
+from nanny_ops.control.services import change
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.assistant.site import TEAM, Site
+
+
+def test_history_has_patches_but_no_dry_runs(site: Site) -> None:
+    site.database.write_now(lambda tx: site.order(tx, "good", "web1", request={"mode": "apply"}))
+    site.database.write_now(lambda tx: site.order(tx, "bad", "web2", request={"mode": "apply"}, outcome="timed_out"))
+    assert {row["order"] for row in site.call("patch_history").rows} == {"good", "bad"}
+    assert site.call("patch_history", failed=True).subjects == ["web2"]
+    assert site.call("patch_history", invert=True, tags=["prod"]).subjects == ["web2", "db1"]
+
+
+def test_failed_tasks_belong_to_a_guest_and_a_period(known: Site) -> None:
+    assert [known.call("failed_tasks", targets=[name]).total for name in ("wiki", "pve3", "web1")] == [1, 1, 0]
+    known.now += timedelta(days=8)
+    assert known.call("failed_tasks").total == 0
+
+
+def test_events_belong_to_a_guest(site: Site) -> None:
+    moved = change.Change("guest.migrated", "lxc/101", detail={"from": "pve2", "to": "pve1"})
+    place = change.Place(TEAM, site.scope, site.scope, "alpha")
+    site.database.write_now(lambda tx: change.emit(tx, place, [moved], micros(site.now)))
+    assert [row["detail"] for row in site.call("recent_events", targets=["web1"]).rows] == ["from pve2, to pve1"]
+    assert site.call("recent_events", tags=["dev"]).rows == []

@@ -1,0 +1,28 @@
+import pytest
+
+from tests.unit.control.assistant.site import Site
+
+
+def test_guests_are_counted_by_kind_status_and_node(known: Site) -> None:
+    found = known.call("inventory_search", kind="guest", group_by="node")
+    assert found.summary == "6 guests (5 containers, 1 VM): 5 running, 1 stopped. By node: pve1 2, pve2 2, pve3 2."
+
+
+def test_one_guest_is_described(known: Site) -> None:
+    found = known.call("inventory_search", targets=["103"], columns=["addresses"])
+    assert found.summary == "db1 (VM 103 on pve1) is running, at 95% CPU and 87.5% memory."
+    assert found.rows[0]["addresses"] == "192.0.2.103"
+
+
+@pytest.mark.parametrize(
+    ("setting", "names"),
+    [
+        ("privileged", "legacy"),
+        ("protection", "web2"),
+        ("guest_agent", "db1"),
+        ("onboot", "web1 web2 db1"),
+        ("lock", ""),
+    ],
+)
+def test_settings(known: Site, setting: str, names: str) -> None:
+    assert known.call("config_check", setting=setting).subjects == names.split()

@@ -1,0 +1,78 @@
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from nanny_ops.control.services import rollout_view, window
+from nanny_ops.control.store.tables import packages
+from nanny_ops.errors import Conflict, Forbidden
+from nanny_ops.protocol.window import WindowRequest
+from tests.unit.control.assistant.site import TEAM, Site
+
+QUESTION = "Which guests are exposed to the new OpenSSL hole, what would it cost to patch them tonight, and do it"
+
+
+async def test_tonight_becomes_a_one_time_schedule_in_the_nodes_time_zone(site: Site) -> None:
+    state = await site.ask(QUESTION)
+    dry_run, apply, scan = state.results.actions.steps
+    assert (apply.depends_on, state.pending_actions) == ([dry_run.step_id], [apply, scan])
+    assert apply.arguments["request"]["policy"]["only"] == ["libssl3", "openssl"]
+    assert site.call("schedule_overview").rows == []
+    site.approve(apply)
+    rows = site.call("schedule_overview").rows
+    assert [(row["type"], row["start"][:16]) for row in rows] == [
+        ("schedule", "2026-01-31T21:00"),
+        ("window", "2026-01-31T21:00"),
+    ]
+    assert site.placed("rollout") == []
+    site.approve(scan)
+    assert [(order.vmid, order.request["mode"]) for order in site.placed("patch") if order.batch_id] == [
+        (105, "dry-run")
+    ]
+
+
+async def test_a_namesake_with_the_same_vmid_elsewhere_is_not_patched(site: Site) -> None:
+    site.add_standalone()
+    [action] = (await site.ask("patch alpha/101")).pending_actions
+    [key] = site.approve(action).ids
+    targets, _ = site.database.read_now(lambda tx: rollout_view.targets(tx, site.person, key, 10, 0))
+    assert [(target.name, target.node) for target in targets] == [("web1", "pve1")]
+
+
+async def test_a_named_window_is_used(site: Site) -> None:
+    night = WindowRequest(name="night", cron="0 5 * * *", duration_seconds=7200)
+    site.database.write_now(lambda tx: window.create(tx, site.person, night, site.now))
+    site.approve(*(await site.ask("patch pve1 in the night window and reboot")).pending_actions)
+    [rollout] = site.placed("rollout")
+    assert (rollout.request["window"], rollout.request["reboot"]) == ("night", "never")
+    assert rollout.request["policy"]["dist_upgrade"]
+
+
+async def test_an_outdated_plan_is_refused(site: Site) -> None:
+    [action] = (await site.ask("patch web1 tonight")).pending_actions
+    site.change(packages, "nginx", candidate="2.0")
+    with pytest.raises(Conflict, match="have changed"):
+        site.approve(action)
+    site.now += timedelta(days=2)
+    with pytest.raises(Conflict, match="has passed"):
+        site.approve(action)
+
+
+async def test_an_approval_after_the_start_keeps_the_end(site: Site) -> None:
+    [action] = (await site.ask("patch web1 in 1 minute")).pending_actions
+    site.now += timedelta(seconds=61)
+    site.approve(action)
+    assert site.placed("rollout")[0].request["until"] == "2026-01-31T09:01:00+01:00"
+
+
+@pytest.mark.parametrize("rights", [{"roles": {TEAM: "viewer"}}, {"scopes": ["read"]}])
+async def test_a_reader_sees_the_plan_but_cannot_carry_it_out(known: Site, rights: dict) -> None:
+    known.person = replace(known.person, **rights)
+    [action] = (await known.ask("patch web1")).pending_actions
+    with pytest.raises(Forbidden):
+        known.approve(action)
+
+
+def test_members_of_a_service_are_estimated_one_after_the_other(known: Site) -> None:
+    figures = known.call("patch_estimate", packages=["openssl"]).figures
+    assert figures == {"minutes": 20, "updates": 3, "snapshots": 2, "reboots": 0, "cost": 0.06}

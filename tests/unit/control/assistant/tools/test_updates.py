@@ -1,0 +1,37 @@
+from datetime import timedelta
+
+from nanny_ops.control.store.tables import packages
+from tests.unit.control.assistant.site import Site
+
+
+def test_pending_updates_are_counted_and_unscanned_guests_are_unknown(known: Site) -> None:
+    found = known.call("pending_updates")
+    assert {row["name"]: row["updates"] for row in found.rows} == {"web1": 3, "web2": 1, "db1": 1, "pve1": 1}
+    assert found.unknown == ["backup", "legacy"]
+    assert known.call("pending_updates", invert=True, kind="guest").subjects == ["wiki"]
+
+
+def test_software_includes_its_libraries(known: Site) -> None:
+    assert known.call("security_updates", packages=["OpenSSL"]).subjects == ["web1", "web2"]
+    assert known.call("pending_updates", packages=["kernel"]).subjects == ["pve1"]
+    assert [(row["name"], row["installed"]) for row in known.call("package_search", packages=["postgres"]).rows] == [
+        ("db1", "1.0")
+    ]
+    assert known.call("package_search", packages=["vim"]).status == "insufficient_data"
+
+
+def test_an_unmarked_update_may_be_a_security_update(site: Site) -> None:
+    assert "db1" not in site.call("security_updates").unknown
+    site.change(packages, "postgresql-15", security=None)
+    assert "db1" in site.call("security_updates").unknown
+
+
+def test_an_old_dry_run_clears_nobody_but_still_warns(known: Site) -> None:
+    known.now += timedelta(days=8)
+    found = known.call("security_updates", kind="guest")
+    assert (found.subjects, len(found.unknown)) == (["web1", "web2"], 4)
+
+
+def test_reboots_and_old_releases(known: Site) -> None:
+    assert known.call("reboot_required").subjects == ["db1"]
+    assert known.call("end_of_life").subjects == ["wiki"]
