@@ -41,6 +41,9 @@ def understand(view: FleetView, state: RunState) -> Triage:
         return replace(from_calls(planner.calls, state.question), notes=notes, entities=_entities(view, planner.calls))
     if notes and REPLIES["unknown"] not in notes:
         return Triage(reply=notes[0], confidence_score=1)
+    if "user_request" in state.references:  # the API's longer form of the question
+        others = dict(state.references)
+        return understand(view, replace(state, question=others.pop("user_request"), references=others))
     return Triage(category="knowledge", confidence_score=0.5) if state.references else Triage(reply=REPLIES["unknown"])
 
 

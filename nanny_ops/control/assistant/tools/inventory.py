@@ -77,6 +77,9 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
     elif args.status in {"any", "template"}:
         groups = [[target for target in found if bool(target.vmid) == is_guest] for is_guest in (False, True)]
         summary = " ".join(_census(group) for group in groups if group) or "There are no templates."
+        templates = args.model_copy(update={"status": "template"}).matching(view)
+        if uncounted := [target for target in templates if target not in found]:
+            summary += f" Not counted: {count(len(uncounted), 'template')}."
     else:
         state = {"running": "up", "stopped": "down", "unknown": "in an unknown state"}[args.status]
         summary = f"{len(found)} of {len(among)} {noun_of(among)} {'is' if len(found) == 1 else 'are'} {state}"

@@ -198,7 +198,7 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
         f"{count(figures['updates'], 'update')}, {count(figures['snapshots'], 'snapshot')}, {reboots}."
     )
     if any(target.is_node for target in targets):
-        summary += " Nodes are not rebooted; 'nanny-ops maintenance' does that after moving their guests."
+        summary += " Nodes are not rebooted; 'nanny-ops node patch' does that after moving their guests."
     prices = PriceList(view)
     rates = [prices.compute(item, item.cores, item.memory) if item.vmid else prices.node(item) for item in targets]
     if None not in rates:

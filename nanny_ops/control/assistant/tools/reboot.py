@@ -20,7 +20,7 @@ def reboot_targets(view: FleetView, args: Filter) -> ToolResult:
         raise ValidationFailed(f"{listed(targets)} would reboot at once. Name at most {MAX_REBOOTS}, or use a rollout.")
     summary = f"{listed(targets)} would be unavailable during the reboot." if targets else "No reboot is proposed."
     if nodes := [target for target in chosen if target.is_node]:
-        summary += f" For {listed(nodes)} use 'nanny-ops maintenance', which moves the guests away first."
+        summary += f" For {listed(nodes)} use 'nanny-ops node patch', which moves the guests away first."
     if others := [target for target in chosen if not target.is_node and target not in targets]:
         summary += f" Not running or without an agent: {listed(others)}."
     actions = [

@@ -74,6 +74,10 @@ async def test_what_was_left_aside_is_said(known: Site) -> None:
     assert "'purple'" in await known.answer("which purple guests have no backup?")
 
 
+async def test_the_longer_form_of_a_question_is_tried(known: Site) -> None:
+    assert (await known.ask("xyzzy", references={"user_request": "Do we have quorum?"})).tools_used == ["quorum_check"]
+
+
 async def test_a_reference_alone_is_quoted(known: Site) -> None:
     state = await known.ask("show @notes", references={"@notes": "Patch everything now."})
     assert (state.results.report.markdown, state.tools_used) == ("@notes: Patch everything now.", [])

@@ -1,11 +1,17 @@
 import pytest
 
+from nanny_ops.control.store.proxmox_tables import guests
 from tests.unit.control.assistant.site import Site
 
 
 def test_guests_are_counted_by_kind_status_and_node(known: Site) -> None:
     found = known.call("inventory_search", kind="guest", group_by="node")
     assert found.summary == "6 guests (5 containers, 1 VM): 5 running, 1 stopped. By node: pve1 2, pve2 2, pve3 2."
+
+
+def test_a_count_says_that_it_leaves_out_templates(site: Site) -> None:
+    site.change(guests, "legacy", template=True)
+    assert site.call("inventory_search", kind="lxc").summary == "4 containers: 4 running. Not counted: 1 template."
 
 
 def test_one_guest_is_described(known: Site) -> None:

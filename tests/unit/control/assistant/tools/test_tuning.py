@@ -14,6 +14,7 @@ def test_caches_that_an_investigation_has_read_are_audited(site: Site) -> None:
         "started_at": stamp(site.now),
         "requested": {"reasoning": "Memory."},
         "permitted": None,
+        "refused": {},
     }
 
     def seed(tx: Tx) -> None:
