@@ -46,7 +46,7 @@ async def get_supply_option(option_id: int, person: AsUser, control: Control) ->
 
 
 @router.put("/{option_id}", responses=MISSING | REFUSED, dependencies=[INVALID_IS_400])
-async def replace_supply_option(option_id: int, body: OptionBody, person: AsUser, control: Control) -> SupplyOption:
+async def update_supply_option(option_id: int, body: OptionBody, person: AsUser, control: Control) -> SupplyOption:
     """Replace an option. Needs the role operator."""
     option = await control.database.write(lambda tx: service.change(tx, person, option_id, body, control.clock()))
     return service.to_response(option)

@@ -7,7 +7,7 @@ from tests.unit.control.assistant.site import Site
 
 def test_caches_that_an_investigation_has_read_are_audited(site: Site) -> None:
     output = f"size   4   {48 * 2**30}\nkeyspace_hits:90\r\nkeyspace_misses:10\r\n"
-    results = {"command_results": [{"command": "cat", "output": output, "exit_code": 0}]}
+    results = {"command_results": [{"id": "1", "command": "cat", "output": output, "exit_code": 0}]}
     step = {
         "number": 1,
         "provider": "rules",
