@@ -69,7 +69,7 @@ def replay(plane: Plane, agent: Enrolled, traces: list[dict[str, Any]]) -> list[
 
 def is_full(client: httpx.Client, agent: Enrolled) -> bool:
     """Return whether the control plane shows an agent's memory or disk as full."""
-    last = client.get(f"/api/agents/{agent.agent_id}").raise_for_status().json()["metrics"]
+    last = client.get(f"/api/agent/{agent.agent_id}/metrics/latest").raise_for_status().json()["reading"]
     return max(last["disk_usage"], 100 * last["memory_used"] / last["memory_total"]) > FULL
 
 

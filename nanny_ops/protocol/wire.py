@@ -1,6 +1,6 @@
 """All records of requests, responses and events; a test compares their JSON schemas with a snapshot."""
 
-from nanny_ops.protocol import run, thread
+from nanny_ops.protocol import corpus, generation, llm_cache, notification, reference, run, synthetic, thread
 from nanny_ops.protocol.agent import Agent, AgentDetail
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 from nanny_ops.protocol.audit import AuditEntry
@@ -115,6 +115,14 @@ REQUESTS = (
     Endorsement,
     InvestigationRequest,
     AlertNotification,
+    corpus.CorpusRequest,
+    reference.ReferenceRequest,
+    reference.ReferenceChange,
+    generation.ContentRequest,
+    generation.LogRequest,
+    synthetic.SyntheticRequest,
+    notification.NotificationRequest,
+    notification.NotificationChange,
     RebootRequest,
     MaintenanceRequest,
     UpdateRequest,
@@ -191,6 +199,21 @@ ANSWERS = (
     Investigation,
     InvestigationStep,
     AlertResults,
+    corpus.Corpus,
+    corpus.Document,
+    corpus.Hit,
+    reference.ReferenceList,
+    generation.GenerationStarted,
+    generation.GenerationJob,
+    generation.GeneratedContent,
+    synthetic.SyntheticStarted,
+    synthetic.SyntheticStatus,
+    synthetic.SyntheticPreview,
+    llm_cache.CacheStats,
+    llm_cache.CacheCleared,
+    llm_cache.CacheChanged,
+    notification.NotificationTarget,
+    notification.NotificationDelivery,
     ChatCompletion,
     Reboot,
     RebootAnswer,

@@ -17,6 +17,9 @@ from nanny_ops.errors import DataUnreadable
 from nanny_ops.protocol.corpus import Corpus, CorpusRequest, Document, Hit
 
 router = APIRouter(prefix="/api/corpus", tags=["corpus"])
+CONFLICT: dict[int | str, dict[str, Any]] = {
+    409: {"description": "The name is taken, a limit is reached, or it is built in"}
+}
 MARKDOWN = {"requestBody": {"required": True, "content": {"text/markdown": {"schema": {"type": "string"}}}}}
 EXISTING: dict[int | str, dict[str, Any]] = {200: {"description": "The corpus has this text", "model": Document}}
 Page = Annotated[Slice, slicing(usual=100, most=1000)]
@@ -41,7 +44,7 @@ async def list_corpora(who: AsReader, control: Control, page: Page) -> list[Corp
     return page.of(await control.database.read(lambda tx: [service.to_response(tx, row) for row in shown]), len(rows))
 
 
-@router.post("", dependencies=[INVALID_IS_400])
+@router.post("", responses=CONFLICT, dependencies=[INVALID_IS_400])
 async def create_corpus(body: CorpusRequest, who: AsReader, control: Control) -> Corpus:
     """Create a corpus, which takes documents at once. Needs the role operator."""
     now = control.clock()
@@ -68,7 +71,7 @@ async def get_corpus(corpus_id: str, who: AsReader, control: Control) -> Corpus:
     return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, who, corpus_id)))
 
 
-@router.put("/{corpus_id}", dependencies=[INVALID_IS_400])
+@router.put("/{corpus_id}", responses=CONFLICT, dependencies=[INVALID_IS_400])
 async def change_corpus(corpus_id: str, body: CorpusRequest, who: AsReader, control: Control) -> Corpus:
     """Change name, description or metadata. Needs the role operator."""
     now = control.clock()
@@ -77,7 +80,7 @@ async def change_corpus(corpus_id: str, body: CorpusRequest, who: AsReader, cont
     )
 
 
-@router.delete("/{corpus_id}")
+@router.delete("/{corpus_id}", responses=CONFLICT)
 async def delete_corpus(corpus_id: str, who: AsReader, control: Control) -> Corpus:
     """Delete a corpus with its documents. Needs the role operator."""
     return await control.database.write(lambda tx: service.remove(tx, who, corpus_id, control.clock()))
@@ -91,7 +94,7 @@ async def search_corpus(corpus_id: str, q: Question, who: AsReader, control: Con
     )
 
 
-@router.post("/{corpus_id}/documents", status_code=201, responses=EXISTING, openapi_extra=MARKDOWN)
+@router.post("/{corpus_id}/documents", status_code=201, responses=EXISTING | CONFLICT, openapi_extra=MARKDOWN)
 async def add_document(
     corpus_id: str, request: Request, response: Response, who: AsReader, control: Control
 ) -> Document:
@@ -125,7 +128,7 @@ async def get_document(corpus_id: str, document_id: str, who: AsReader, control:
     return service.to_document(row, content=True)
 
 
-@router.delete("/{corpus_id}/documents/{document_id}")
+@router.delete("/{corpus_id}/documents/{document_id}", responses=CONFLICT)
 async def delete_document(corpus_id: str, document_id: str, who: AsReader, control: Control) -> Document:
     """Delete an uploaded document. Needs the role operator."""
     now = control.clock()

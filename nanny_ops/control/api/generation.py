@@ -14,20 +14,21 @@ from nanny_ops.control.store import generation as store
 from nanny_ops.protocol.generation import ContentRequest, GeneratedContent, GenerationJob, GenerationStarted, LogRequest
 
 router = APIRouter(prefix="/api/generation", tags=["generation"])
+CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "The team has too many jobs or records"}}
 MEDIA_TYPES = {".md": "text/markdown", ".yml": "application/yaml", ".jsonl": "application/x-ndjson"}
 FILE: dict[int | str, dict[str, Any]] = {
     200: {"content": {name: {"schema": {"type": "string"}} for name in MEDIA_TYPES.values()}}
 }
 
 
-@router.post("/content", status_code=202, dependencies=[INVALID_IS_400])
+@router.post("/content", responses=CONFLICT, status_code=202, dependencies=[INVALID_IS_400])
 async def generate_content(body: ContentRequest, who: AsUser, control: Control) -> GenerationStarted:
     """Start a job that writes a report, a runbook or a playbook draft. Needs the role operator."""
     order = await control.database.write(lambda tx: service.start_content(tx, who, body, control.clock()))
     return GenerationStarted(job_id=order.id, message="Content generation job started.")
 
 
-@router.post("/logs", status_code=202, dependencies=[INVALID_IS_400])
+@router.post("/logs", responses=CONFLICT, status_code=202, dependencies=[INVALID_IS_400])
 async def generate_logs(body: LogRequest, who: AsUser, control: Control) -> GenerationStarted:
     """Start a job that writes a sample log as JSON lines. Needs the role operator."""
     order = await control.database.write(lambda tx: service.start_logs(tx, who, body, control.clock()))

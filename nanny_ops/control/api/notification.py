@@ -1,5 +1,7 @@
 """Notification targets: add, change, test, and see what was sent. ``{target}`` is an id or a name."""
 
+from typing import Any
+
 from fastapi import APIRouter
 
 from nanny_ops.control.api.page import Listed, Paging
@@ -17,9 +19,12 @@ from nanny_ops.protocol.notification import (
 )
 
 router = APIRouter(prefix="/api/notifications", tags=["notifications"])
+CONFLICT: dict[int | str, dict[str, Any]] = {
+    409: {"description": "The name is taken, a limit is reached, or the URL is lost"}
+}
 
 
-@router.post("", status_code=201)
+@router.post("", responses=CONFLICT, status_code=201)
 async def create_notification_target(
     body: NotificationRequest, person: AsPerson, control: Control
 ) -> NotificationTarget:
@@ -43,7 +48,7 @@ async def get_notification_target(target: str, person: AsPerson, control: Contro
     return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, person, target)))
 
 
-@router.patch("/{target}")
+@router.patch("/{target}", responses=CONFLICT)
 async def change_notification_target(
     target: str, body: NotificationChange, person: AsPerson, control: Control
 ) -> NotificationTarget:

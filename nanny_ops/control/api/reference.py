@@ -1,6 +1,6 @@
 """References that messages name with ``@name``."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
 from fastapi import APIRouter
 
@@ -11,6 +11,7 @@ from nanny_ops.control.services import reference as service
 from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
 
 router = APIRouter(prefix="/api/references", tags=["references"])
+CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "The name is taken, or the team has too many"}}
 
 
 @router.get("")
@@ -25,7 +26,7 @@ async def list_references(
     return ReferenceList(references=found, total=len(rows), limit=page.limit, offset=page.offset)
 
 
-@router.post("", dependencies=[INVALID_IS_400])
+@router.post("", responses=CONFLICT, dependencies=[INVALID_IS_400])
 async def create_reference(body: ReferenceRequest, who: AsUser, control: Control) -> Reference:
     """Save a reference. Needs the role operator."""
     return await control.database.write(lambda tx: service.create(tx, who, body, control.clock()))

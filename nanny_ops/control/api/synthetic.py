@@ -1,6 +1,6 @@
 """Synthetic telemetry: generate, follow, preview."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
 from fastapi import APIRouter, Query
 
@@ -11,9 +11,10 @@ from nanny_ops.control.services import synthetic as service
 from nanny_ops.protocol.synthetic import SyntheticPreview, SyntheticRequest, SyntheticStarted, SyntheticStatus
 
 router = APIRouter(prefix="/api/synthetic", tags=["synthetic data"])
+CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "A limit is reached, or the job has ended"}}
 
 
-@router.post("/generate", dependencies=[INVALID_IS_400])
+@router.post("/generate", responses=CONFLICT, dependencies=[INVALID_IS_400])
 async def generate_synthetic_data(body: SyntheticRequest, who: AsUser, control: Control) -> SyntheticStarted:
     """Start a job that writes telemetry as JSON lines. Needs the role operator."""
     if body.corpus_id:
@@ -27,7 +28,7 @@ async def get_synthetic_job(job_id: str, who: AsUser, control: Control) -> Synth
     return await control.database.read(lambda tx: service.to_status(generation.own(tx, who, job_id, service.KIND.name)))
 
 
-@router.post("/cancel/{job_id}")
+@router.post("/cancel/{job_id}", responses=CONFLICT)
 async def cancel_synthetic_job(job_id: str, who: AsUser, control: Control) -> SyntheticStatus:
     """Cancel your job."""
     return service.to_status(await control.database.write(lambda tx: service.cancel(tx, who, job_id, control.clock())))

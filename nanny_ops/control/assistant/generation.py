@@ -130,18 +130,21 @@ class _Document:
         view = self.view
         found = [investigation.get(view.tx, view.person, key) for key in _INVESTIGATION.findall(self.request.topic)]
         return [
-            self._quote(corpus_builtin.incident(view.tx, order), f"/api/investigations/{order.id}") for order in found
+            self._quote(reporting.escape(corpus_builtin.incident(view.tx, order)), f"/api/investigations/{order.id}")
+            for order in found
         ]
 
     def _quotes(self, name: str) -> list[str]:
         view, quotes = self.view, []
         limit = QUOTES[self.request.parameters.length]
         for hit in corpus.search(view.tx, view.person.teams, self.request.topic, name=name, limit=limit):
-            text = corpus.document(view.tx, view.person, hit.corpus_id, hit.document_id).content
+            document = corpus.document(view.tx, view.person, hit.corpus_id, hit.document_id)
+            text = document.content
             text = text.removeprefix(f"# {hit.title}\n").strip() if len(text) <= WHOLE else hit.text
-            quotes.append(
-                self._quote(f"# {hit.title}\n\n{text}", f"/api/corpus/{hit.corpus_id}/documents/{hit.document_id}")
-            )
+            text = f"# {hit.title}\n\n{text}"
+            if document.operation_id:  # it quotes machines, while other documents are Markdown by intent
+                text = reporting.escape(text)
+            quotes.append(self._quote(text, f"/api/corpus/{hit.corpus_id}/documents/{hit.document_id}"))
         return list(dict.fromkeys(quotes))
 
     def _quote(self, markdown: str, source: str) -> str:

@@ -112,7 +112,8 @@ def main() -> None:
     """Check the request's ``url``, and send its ``message`` if it has one."""
     request = json.load(sys.stdin)
     mimetypes.init()
-    apprise.NotificationManager().load_modules()  # before the guard, which would keep bytecode from being cached
+    # Before the guard, which would keep their bytecode from being cached.
+    apprise.NotificationManager().load_modules()  # type: ignore[no-untyped-call]
     libraries = (Path(os.__file__).parent, Path(apprise.__file__).parents[1], *map(Path, zoneinfo.TZPATH))
     guard = Guard(libraries)
     sys.addaudithook(guard)
