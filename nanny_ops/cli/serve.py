@@ -7,6 +7,7 @@ import resource
 import socket
 import ssl
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, cast
 
@@ -136,18 +137,19 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         server_header=False,
         loop="uvloop",
         http="httptools",
-        ws=cast("type[asyncio.Protocol]", _socket_protocol),
-        ws_max_size=max(SOCKET_MESSAGE_CAP, 6 * settings.max_message_length + 4096),  # JSON escapes have six bytes
+        ws=cast("type[asyncio.Protocol]", partial(_socket_protocol, settings)),
         ws_ping_interval=None,  # the application sends pings, which scripts in browsers can see
         ws_per_message_deflate=False,  # its buffers would be most of a connection's memory
         backlog=4096,
     )
 
 
-def _socket_protocol(**arguments: Any) -> asyncio.Protocol:
+def _socket_protocol(settings: Settings, config: uvicorn.Config, **arguments: Any) -> asyncio.Protocol:
     from nanny_ops.cli.serve_socket import SocketProtocol  # loads websockets, which agents do not use
 
-    return SocketProtocol(**arguments)
+    # For each connection, since the setting changes at run time. An escaped character has six bytes in JSON.
+    config.ws_max_size = max(SOCKET_MESSAGE_CAP, 6 * settings.max_message_length + 4096)
+    return SocketProtocol(config, **arguments)
 
 
 class Server(uvicorn.Server):

@@ -206,7 +206,11 @@ class Inbox:
             )
         thread_id = await self._choose_thread(who, message.thread_id)
         return Question(
-            text=message.text, references=message.references or [], thread_id=thread_id, idempotency_key=key
+            text=message.text,
+            references=message.references or [],
+            thread_id=message.thread_id or "",
+            default_thread_id=thread_id,
+            idempotency_key=key,
         )
 
     async def _choose_thread(self, who: Person, named: str | None) -> str:

@@ -33,6 +33,8 @@ class Question:
 
     text: str
     thread_id: str = ""
+    #: The thread if the asker names none; it may differ when a question is repeated.
+    default_thread_id: str = ""
     chat_id: str = ""
     references: list[str] = field(default_factory=list)
     context: str = ""
@@ -70,7 +72,7 @@ def place(
     """Store a checked question with its resolved references. Raises NotFound, Forbidden, Conflict, RecordExists."""
     person.allow("read")
     store.lock(tx)
-    key = request_key.read(person, question.idempotency_key, question)
+    key = request_key.read(person, question.idempotency_key, replace(question, default_thread_id=""))
     if (earlier := _find_repeated(tx, person, question, key, now)) is not None:
         threads.get(tx, person, earlier.thread_id)
         return earlier
@@ -111,8 +113,8 @@ def _find_repeated(tx: Tx, person: Person, question: Question, key: RequestKey, 
 def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings, now: datetime) -> Thread:
     """Return the thread that takes a question; from now on it may have data of all the person's teams."""
     thread = threads.of_chat(tx, person, question.chat_id) if question.chat_id else None
-    if question.thread_id:
-        thread = threads.get(tx, person, question.thread_id)
+    if thread_id := question.thread_id or question.default_thread_id:
+        thread = threads.get(tx, person, thread_id)
     if thread is None:
         return threads.create(tx, person, ThreadRequest(), now, question.chat_id)
     if thread.archived_at is not None:

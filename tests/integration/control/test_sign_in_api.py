@@ -23,6 +23,8 @@ from tests.served_app import (
 __all__ = ["plane", "shared_app"]
 
 __all__ += ["chromium", "tab"]
+# The provider keeps no sessions of its own.
+pytestmark = pytest.mark.filterwarnings("ignore:.*without an authorization session")
 
 
 @pytest.fixture(scope="module")

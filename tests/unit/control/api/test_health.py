@@ -1,0 +1,15 @@
+"""Clusters among the dependencies."""
+
+from datetime import datetime, timedelta
+
+from fastapi.testclient import TestClient
+
+
+def test_a_cluster_that_nobody_reports_is_not_healthy(fleet: TestClient, now: datetime) -> None:
+    def clusters() -> list[str]:
+        found = fleet.get("/health/dependencies").json()["dependencies"]
+        return [one["status"] for name, one in found.items() if name.startswith("proxmox/")]
+
+    assert clusters() == ["healthy"]
+    fleet.app.state.control.clock = lambda: now + timedelta(minutes=50)
+    assert clusters() == ["unhealthy"]
