@@ -68,10 +68,12 @@ def _add_fleet(tx: Tx) -> None:
         inventory.put_reporter(tx, inventory.Reporter(node, TEAM, cluster, node, at, at, 2 * at), known=False)
         guest = partial(
             proxmox.Guest, team_id=TEAM, scope=cluster, cluster_pk=cluster, kind="lxc", node=node, status="running",
-            ostype="debian", tags="", body={}, reported_by=node, created_at=at, updated_at=at,
+            ostype="debian", body={}, reported_by=node, created_at=at, updated_at=at,
         )  # fmt: skip
         vmids = range(100 + number, 100 + GUESTS, NODES)
-        inventory.add_guests(tx, [guest(id=f"guest-{vmid}", vmid=vmid, name=f"ct{vmid}") for vmid in vmids])
+        inventory.add_guests(
+            tx, [guest(id=f"guest-{vmid}", vmid=vmid, name=f"ct{vmid}", tags=f"prod;app{vmid}") for vmid in vmids]
+        )
 
 
 def _add_schedules(tx: Tx) -> None:
@@ -85,7 +87,9 @@ def _add_schedules(tx: Tx) -> None:
     for number in range(SCHEDULES):
         name, cron = f"s{number}", f"{number % 60} {number // 60 % 24} * * {number // 1440}"
         made = window.create(tx, PERSON, WindowRequest(name=name, cron=cron, duration_seconds=3600), NOW)
-        terms = first.request | {"select": first.request["select"] | {"vmids": [100 + number % GUESTS]}}
+        terms = first.request | {
+            "select": first.request["select"] | {"vmids": [], "tags": [f"app{100 + number % GUESTS}"]}
+        }
         store.add(tx, row := replace(first, id=name, name=name, window_id=made.id, request=terms))
         schedule_run.advance(tx, row, NOW)
 

@@ -27,6 +27,7 @@ MANY = {
     "nanny-ops node patch list": "maintenances",
     "nanny-ops patch list": "patch orders",
     "nanny-ops patch batch list": "batches",
+    "nanny-ops schedule runs": "runs",
     "nanny-ops play list": "reports of plays",
     "nanny-ops playbook runs": "runs",
     "nanny-ops script list": "scripts",

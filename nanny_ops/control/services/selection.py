@@ -138,7 +138,7 @@ def asks_nothing(select: Select) -> bool:
 
 
 def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
-    """Yield all hosts and guests; updates and systems are looked up only where a selection asks for them."""
+    """Yield all hosts, and the guests that may fit the first selection; updates and systems only if one asks."""
     found, _ = agents.page(tx, teams, MOST, 0)
     by_id = {candidate.id: candidate for candidate in found if candidate.status != "revoked"}
     speaking = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
@@ -150,12 +150,27 @@ def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[
     )
     for agent in by_id.values():
         yield _host(agent, homes.get(agent.id, agent.hostname), known)
-    guests = store.guest_summaries(tx, teams, gone=True)
+    guests = _narrow(store.guest_summaries(tx, teams, gone=True), requested[0] if requested else Select())
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
         agent_ = speaking.get((guest.scope, guest.node))
         if agent_ is None and guest.reported_by not in homes:  # one that reports guest by guest is on its node
             agent_ = by_id.get(guest.reported_by)
         yield _guest(guest, agent_, known)
+
+
+def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
+    """Drop guests that cannot fit: making a candidate of each takes most of the time of a small selection."""
+    exact: dict[str, Iterable[object]] = {
+        "vmid": [] if wanted.ranges else wanted.vmids,
+        "node": wanted.nodes,
+        "pool": wanted.pools,
+    }
+    for name, values in exact.items():
+        if allowed := set(values):
+            guests = [guest for guest in guests if getattr(guest, name) in allowed]
+    if words := {tag.lower() for tag in wanted.tags}:
+        guests = [guest for guest in guests if not words.isdisjoint(tags(guest.tags))]
+    return guests
 
 
 def _host(agent: Agent, node: str, known: _Known) -> Candidate:
