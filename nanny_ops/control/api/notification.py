@@ -24,7 +24,7 @@ CONFLICT: dict[int | str, dict[str, Any]] = {
 }
 
 
-@router.post("", responses=CONFLICT, status_code=201)
+@router.post("", responses=CONFLICT | {404: {"description": "No such team"}}, status_code=201)
 async def create_notification_target(
     body: NotificationRequest, person: AsPerson, control: Control
 ) -> NotificationTarget:

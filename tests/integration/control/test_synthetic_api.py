@@ -44,7 +44,7 @@ def test_progress_arrives_on_the_owners_websocket(server: Server, operator: http
         job, seen = order(operator, 2000).json(), []
         while 100 not in seen:
             if (frame := json.loads(socket.recv(60)))["type"] == "generation:progress":
-                assert frame["channel"] == job["websocket_channel"]
+                assert frame["payload"]["channel"] == job["websocket_channel"]
                 seen += [frame["payload"]["progress_percentage"]] * (frame["payload"]["job_id"] == job["job_id"])
     assert seen == [25, 50, 75, 100]
 
