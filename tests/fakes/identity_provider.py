@@ -69,7 +69,7 @@ class IdTokens(OpenIDCode):
     def get_client_claims(self, _client: Client) -> dict[str, str]:
         return {"iss": flask.request.host_url}
 
-    def generate_user_info(self, user: User, _scope: str) -> UserInfo:
+    def generate_user_info(self, user: User, _scope: str, **_: Any) -> UserInfo:
         return UserInfo(sub=user.get_user_id(), email=user.email, email_verified=user.verified)
 
 

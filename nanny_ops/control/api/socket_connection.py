@@ -166,14 +166,15 @@ class Connection:
             self._writer = None
 
     async def _write_replay(self, who: Person, after: int, upto: int) -> None:
-        self._replay = None
+        wanted = self._replay
         items, reached, more = await self.control.database.read(lambda tx: read_items(tx, after, who.id))
         for item in items:
             if item.seq <= upto:
                 await self._write_item(who, item)
-        if more and reached < upto:
-            self._replay = self._replay or (reached, upto)
-        else:
+        if self._replay is not wanted:  # the client has asked for another one meanwhile
+            return
+        self._replay = (reached, upto) if more and reached < upto else None
+        if self._replay is None:
             await self.put(frames.encode("resumed", self.control.clock().timestamp(), payload={"last_seq": upto}))
 
     async def _write_item(self, who: Person, item: Item) -> None:
