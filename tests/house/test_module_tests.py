@@ -24,6 +24,7 @@ ELSEWHERE = {
     "client.order": "unit/cli/test_order.py",
     "client.patch": "integration/control/test_cli_login.py",
     "client.reboot": "unit/cli/test_reboot.py",
+    "client.rollout": "unit/cli/test_rollout_rollout_terms_and_rollout_view.py",
     "client.schedule": "unit/cli/test_window_view_and_schedule_view.py",
     "client.script": "integration/control/test_cli_signing_key.py",
     "cli.mcp": "integration/control/test_tool_api.py",

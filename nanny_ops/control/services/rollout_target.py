@@ -45,6 +45,7 @@ def needs(target: Target) -> timedelta:
 
 def collect(run: Run) -> list[tuple[Target, Operation]]:
     """Take the results of the orders that have ended; return the targets whose orders are open."""
+    take_late_results(run)
     running = store.in_state(run.tx, run.progress, "running")
     children = orders.some(run.tx, [target.orders[target.step] for target in running])
     still_open = []
@@ -57,6 +58,15 @@ def collect(run: Run) -> list[tuple[Target, Operation]]:
         else:
             update(run, target, **_after(run, target, child))
     return still_open
+
+
+def take_late_results(run: Run) -> None:
+    """Correct the ring's targets that failed for lack of a result which has arrived since."""
+    for target in store.in_state(run.tx, run.progress, "failed"):
+        if target.outcome in {Outcome.EXPIRED, Outcome.UNKNOWN}:
+            child = orders.find(run.tx, target.orders[target.step])
+            if child is not None and child.team_id == target.team_id and child.result is not None:
+                update(run, target, **_after(run, target, child))
 
 
 def withdraw(run: Run, target: Target, order_id: str) -> None:

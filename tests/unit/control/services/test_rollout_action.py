@@ -112,3 +112,15 @@ def test_only_operators_of_the_team_act(sim: SimulatedFleet) -> None:
             sim.act(key, "abort", person)
         with pytest.raises(error):
             approve(sim, key, person)
+
+
+def test_a_late_success_is_not_patched_again(sim: SimulatedFleet) -> None:
+    sim.machines["db"].seconds, sim.machines["mail"].outcome = 3 * 3600, "blocked"
+    key = sim.start(select={"names": ["db", "mail"]})
+    sim.run(2.5 * 3600)
+    assert sim.targets(key)["db"].outcome == "expired"
+    sim.run()
+    assert sim.get(key).state == "halted"
+    sim.act(key, "retry")
+    sim.run()
+    assert (sim.begun(), sim.targets(key)["db"].state) == (["db", "mail", "mail"], "succeeded")
