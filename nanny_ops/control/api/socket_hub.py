@@ -17,6 +17,9 @@ from nanny_ops.errors import Forbidden, Internal, Unauthorized, Unavailable
 log = structlog.get_logger()
 #: Sweeps between two pings, and until a client that sends or reads nothing is closed.
 PING_EVERY, PATIENCE = 30, 60
+#: Seconds to collect further events, for each connection of the user with the most: a round of writes takes about as
+#: long whatever it carries, and delays the commits of the run.
+COLLECT = 0.00003
 
 
 class Hub:
@@ -91,6 +94,7 @@ class Hub:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(0 if more else LOOK_EVERY):
                         await woken.wait()
+                await asyncio.sleep(COLLECT * max(map(len, self.by_user.values()), default=0))
         finally:
             stop()
 
