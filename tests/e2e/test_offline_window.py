@@ -37,9 +37,10 @@ def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) ->
         agent.kill()
         site.start_plane()
         agent.start()
-        until(
-            lambda: [run["result"] for run in site.rows("/api/schedules/web/runs")] == ["1 ok"], "the report", PATIENCE
-        )
+        until(lambda: site.rows("/api/patches", mode="apply"), "the report", PATIENCE)
+        [order] = site.rows("/api/patches", mode="apply")
+        assert site.wait_for(order)["status"] == "completed", site.logs()
+        assert [run["result"] for run in site.rows("/api/schedules/web/runs")] == ["1 nothing_to_do"]
         assert (runs.read_text(), site.rows("/api/rollouts")) == ("ran\n", [])
     finally:
         site.close()

@@ -168,8 +168,9 @@ def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
     for name, values in exact.items():
         if allowed := set(values):
             guests = [guest for guest in guests if getattr(guest, name) in allowed]
-    if words := {tag.lower() for tag in wanted.tags}:
-        guests = [guest for guest in guests if not words.isdisjoint(tags(guest.tags))]
+    if wanted.tags:
+        word = re.compile("|".join(re.escape(tag.lower()) for tag in wanted.tags))
+        guests = [guest for guest in guests if word.search(guest.tags.lower())]
     return guests
 
 
