@@ -7,7 +7,7 @@
     │   ├── ValidationFailed (400 to agents, 422 to operators): DataUnreadable · DataInvalid · MessageInvalid
     │   ├── UnknownChannel · UnknownAction · NoScriptForTarget · OperationMismatch
     │   └── AuthorizationPending · SlowDown · ExpiredToken · AccessDenied · InvalidGrant      RFC 8628, RFC 6749
-    ├── Unauthorized (401): TokenMissing · TokenMalformed · TokenInvalid · TokenExpired · LoginFailed
+    ├── Unauthorized (401): TokenMissing · TokenMalformed · TokenInvalid · TokenExpired · LoginFailed · PasswordRequired
     ├── Forbidden (403): AgentRevoked · FileForbidden
     ├── NotFound (404): FileMissing
     ├── MethodNotAllowed (405)
