@@ -32,7 +32,7 @@ from nanny_ops.machine.verbs import (
 from nanny_ops.protocol.diagnosis import StepResults
 
 #: Which verbs and answers these are; a helper of another release is recognised by it.
-PROTOCOL = 6
+PROTOCOL = 7
 HEAD = struct.Struct(">I")
 #: Bytes of a script, of a verb that may carry one, and of an answer that may list thousands of packages.
 SCRIPT_CAP, VERB_CAP, ANSWER_CAP = 2 * 1024 * 1024, 3 * 1024 * 1024, 16 * 1024 * 1024
