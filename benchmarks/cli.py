@@ -39,15 +39,16 @@ def _children() -> float:
     return used.ru_utime + used.ru_stime
 
 
-def started(times: int) -> tuple[float, float, float]:
-    """Return the least CPU seconds, PSS and RSS in MiB of several control planes that have just become ready."""
+def started(times: int) -> tuple[float, float, float, float]:
+    """Return the least CPU seconds, PSS and RSS in MiB of control planes when ready, and PSS with all API routes."""
     found = []
     for _ in range(times + 1):
         with control_plane() as plane:
-            held = memory(plane.pid)
-            found.append((cpu_seconds(plane.pid), held.pss / MIB, held.rss / MIB))
-    cpu, pss, rss = (min(column) for column in zip(*found[1:], strict=True))
-    return cpu, pss, rss
+            held, cpu = memory(plane.pid), cpu_seconds(plane.pid)
+            httpx.get(f"{plane.url}/openapi.json", timeout=START).raise_for_status()
+            found.append((cpu, held.pss / MIB, held.rss / MIB, memory(plane.pid).pss / MIB))
+    cpu, pss, rss, loaded = (min(column) for column in zip(*found[1:], strict=True))
+    return cpu, pss, rss, loaded
 
 
 def signed_in(plane: Plane, home: str) -> dict[str, str]:
@@ -71,10 +72,11 @@ def main() -> int:
             Figure(f"nanny-ops {' '.join(words)}, CPU", cost(words, person, arguments.times), "s", COMMAND)
             for words in (["--help"], ["guest", "list"], ["guest", "list", "--json"])
         ]
-    cpu, pss, rss = started(max(1, arguments.times // 2))
+    cpu, pss, rss, loaded = started(max(1, arguments.times // 2))
     figures.append(Figure("nanny-ops serve until ready, CPU", cpu, "s", READY))
     figures.append(Figure("nanny-ops serve, PSS when ready", pss, "MiB", HELD))
     figures.append(Figure("nanny-ops serve, RSS when ready", rss, "MiB"))
+    figures.append(Figure("nanny-ops serve, PSS with all routes", loaded, "MiB"))
     return show(figures, arguments.json)
 
 

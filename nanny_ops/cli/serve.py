@@ -9,6 +9,7 @@ import ssl
 import sys
 from functools import partial
 from pathlib import Path
+from types import ModuleType
 from typing import Annotated, Any, cast
 
 import typer
@@ -19,7 +20,8 @@ from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.machine import readiness
 from nanny_ops.machine.light_import import without
 
-with without("rich", "pygments"):  # structlog would load both to colour traces, which the log does not do: 6 MiB
+# structlog and cryptography load these where they are installed, for features that are not used here: 7 MiB.
+with without("rich", "pygments", "greenlet", "bcrypt"):
     import uvicorn
     from fastapi import FastAPI
 
@@ -63,6 +65,8 @@ def serve(
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
     sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
+    # FastAPI would load the former Pydantic only to refuse its models: 1.4 MiB.
+    sys.modules.setdefault("pydantic.v1", cast("ModuleType", None))
     app = create_app(settings)
     loaded = serve_tls.load(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     Server(loaded).run(sockets=[listener])

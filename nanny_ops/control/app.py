@@ -126,10 +126,13 @@ def create_app(settings: Settings) -> FastAPI:
         ticker = scheduler.make(
             scheduler.Ticker(state.database, state.settings, state.counts), state.investigator.expire_overdue
         )
-        opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else ticker.start())
-        opening.add_done_callback(lambda _task: executor.start() if state.phase == "ready" else None)
-        opening.add_done_callback(lambda task: None if task.cancelled() or task.exception() else driver.start())
-        opening.add_done_callback(lambda _task: notifier.start() if state.phase == "ready" else None)
+
+        def start_workers(_task: object) -> None:
+            if state.phase == "ready":
+                for worker in (ticker, executor, driver, notifier):
+                    worker.start()
+
+        opening.add_done_callback(start_workers)
         try:
             yield
         finally:

@@ -1,6 +1,21 @@
 """What the declarations of tables are made of."""
 
-from sqlalchemy import BigInteger, Column, Dialect, ForeignKey, Index, Integer, MetaData, String, TypeDecorator, text
+from importlib import import_module
+
+from sqlalchemy import (
+    BigInteger,
+    Column,
+    Dialect,
+    ForeignKey,
+    Index,
+    Integer,
+    MetaData,
+    String,
+    Table,
+    TypeDecorator,
+    text,
+)
+from sqlalchemy.dialects.sqlite import Insert
 
 #: SQLite counts up by itself only in a column of exactly INTEGER.
 Sequence = BigInteger().with_variant(Integer, "sqlite")
@@ -43,5 +58,14 @@ def instants(*names: str) -> "list[Column[int]]":
 
 
 def partial_index(name: str, *columns: str, where: str) -> Index:
-    """Return an index of those rows alone that fulfil a condition; a query must state it in the same words."""
-    return Index(name, *columns, sqlite_where=text(where), postgresql_where=text(where))
+    """Return an index of those rows alone that fulfil a condition; a query must state it in the same words.
+
+    Migrations create it on both databases; ``postgresql_where`` here would load that dialect for SQLite too (2 MiB).
+    """
+    return Index(name, *columns, sqlite_where=text(where))
+
+
+def upsert(table: Table, dialect: str) -> Insert:
+    """Return an INSERT with the ON CONFLICT clauses of a dialect, which are the same for both."""
+    statement: Insert = import_module(f"sqlalchemy.dialects.{dialect}").insert(table)
+    return statement

@@ -4,8 +4,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from sqlalchemy import ColumnElement, delete, select
-from sqlalchemy.dialects import postgresql, sqlite
 
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox_tables import facts
 
@@ -37,12 +37,12 @@ def put(tx: Tx, rows: Sequence[Fact]) -> None:
     if not rows:
         return
     dialect = tx.connection.dialect.name
-    made = (postgresql.insert if dialect == "postgresql" else sqlite.insert)(facts)
+    made = upsert(facts, dialect)
     changed = ("scope", "state", "source", "privilege", "reason", "at", "told_at")
-    upsert = made.on_conflict_do_update(
+    statement = made.on_conflict_do_update(
         index_elements=["agent_id", "section", "object"], set_={name: made.excluded[name] for name in changed}
     )
-    tx.connection.execute(upsert, [vars(row) for row in rows])
+    tx.connection.execute(statement, [vars(row) for row in rows])
     first = rows[0]
     sections = {row.section for row in rows}
     outdated = (facts.c.agent_id == first.agent_id) & facts.c.section.in_(sections) & (facts.c.told_at < first.told_at)

@@ -1,9 +1,9 @@
 """Links between accounts and identities of OpenID Connect providers."""
 
 from sqlalchemy import select
-from sqlalchemy.dialects import postgresql, sqlite
 
 from nanny_ops.control.store.account_tables import identities
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 
 
@@ -15,6 +15,6 @@ def user_of(tx: Tx, issuer: str, subject: str) -> str:
 
 def link(tx: Tx, user_id: str, issuer: str, subject: str) -> bool:
     """Link an identity to an account; return False if the account has another identity of this issuer."""
-    statement = (sqlite if tx.connection.dialect.name == "sqlite" else postgresql).insert(identities)
+    statement = upsert(identities, tx.connection.dialect.name)
     tx.connection.execute(statement.values(issuer=issuer, subject=subject, user_id=user_id).on_conflict_do_nothing())
     return user_of(tx, issuer, subject) == user_id

@@ -3,17 +3,13 @@
 import zlib
 from collections.abc import Collection
 from dataclasses import dataclass
+from functools import cache
 
 from sqlalchemy import ColumnElement, Executable, delete, func, select
-from sqlalchemy.dialects import postgresql, sqlite
 
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx, oldest
 from nanny_ops.control.store.tables import metrics
-
-_ADD: dict[bool, Executable] = {
-    True: sqlite.insert(metrics).on_conflict_do_nothing(),
-    False: postgresql.insert(metrics).on_conflict_do_nothing(),
-}
 
 
 @dataclass(frozen=True)
@@ -30,9 +26,10 @@ def packed(body: bytes) -> bytes:
     return zlib.compress(body, 1)
 
 
+@cache
 def adding(*, on_sqlite: bool) -> Executable:
     """Return the statement that inserts a row, unless the agent already has one for the same time."""
-    return _ADD[on_sqlite]
+    return upsert(metrics, "sqlite" if on_sqlite else "postgresql").on_conflict_do_nothing()
 
 
 def page(

@@ -2,11 +2,12 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from functools import cache
 from typing import Any
 
 from sqlalchemy import Executable, bindparam, select
-from sqlalchemy.dialects import postgresql, sqlite
 
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import agent_policies
 
@@ -19,8 +20,9 @@ class ReportedPolicy:
     at: int
 
 
-def _build_upsert(insert: Any) -> Executable:
-    new = insert(agent_policies)
+@cache
+def _build_upsert(dialect: str) -> Executable:
+    new = upsert(agent_policies, dialect)
     newer = new.excluded.at >= agent_policies.c.at
     values = {"team_id": new.excluded.team_id, "body": new.excluded.body, "at": new.excluded.at}
     done: Executable = new.on_conflict_do_update(index_elements=["agent_id"], set_=values, where=newer)
@@ -29,8 +31,6 @@ def _build_upsert(insert: Any) -> Executable:
 
 #: Built once, since each order uses it.
 _SELECT = select(agent_policies).where(agent_policies.c.agent_id == bindparam("agent"))
-#: Built once, since every report uses them; by whether the database is SQLite.
-_UPSERT = {True: _build_upsert(sqlite.insert), False: _build_upsert(postgresql.insert)}
 
 
 def insert_statement(*, on_sqlite: bool) -> Executable:
@@ -38,7 +38,7 @@ def insert_statement(*, on_sqlite: bool) -> Executable:
 
     Parameters are the table's columns, for ``Database.append_all``.
     """
-    return _UPSERT[on_sqlite]
+    return _build_upsert("sqlite" if on_sqlite else "postgresql")
 
 
 def get_last(tx: Tx, agent_id: str, teams: Collection[str]) -> ReportedPolicy | None:

@@ -1,9 +1,9 @@
 """Settings that an admin has changed at run time; they apply to the whole installation."""
 
 from sqlalchemy import delete, select
-from sqlalchemy.dialects import postgresql, sqlite
 
 from nanny_ops.control.store.account_tables import runtime_settings
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 
 
@@ -14,7 +14,7 @@ def read(tx: Tx) -> dict[str, str]:
 
 def put(tx: Tx, name: str, value: str) -> None:
     """Store a value."""
-    statement = (sqlite if tx.connection.dialect.name == "sqlite" else postgresql).insert(runtime_settings)
+    statement = upsert(runtime_settings, tx.connection.dialect.name)
     upsert = statement.on_conflict_do_update(index_elements=["name"], set_={"value": value})
     tx.connection.execute(upsert.values(name=name, value=value))
 

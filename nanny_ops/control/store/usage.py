@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from sqlalchemy import ColumnElement, FromClause, Table, and_, bindparam, delete, func, select, update
-from sqlalchemy.dialects import postgresql, sqlite
 
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx, oldest
 from nanny_ops.control.store.proxmox_tables import usage, usage_days, usage_progress
 
@@ -145,4 +146,4 @@ def _all_equal(table: Table, there: FromClause, keys: tuple[str, ...]) -> Column
 
 
 def _insert(tx: Tx) -> Callable[[Table], Any]:
-    return postgresql.insert if tx.connection.dialect.name == "postgresql" else sqlite.insert
+    return partial(upsert, dialect=tx.connection.dialect.name)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, and_, bindparam, delete, exists, func, insert, select, true, update
-from sqlalchemy.dialects import postgresql, sqlite
 
+from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships, revoked_tokens, users
 
@@ -78,7 +78,7 @@ def remove(tx: Tx, user_id: str) -> None:
 
 def revoke_token(tx: Tx, jti: str, expires_at: int) -> bool:
     """Store that an access token or a ticket is revoked; return False if it already was."""
-    statement = (sqlite if tx.connection.dialect.name == "sqlite" else postgresql).insert(revoked_tokens)
+    statement = upsert(revoked_tokens, tx.connection.dialect.name)
     added = statement.values(jti=jti, expires_at=expires_at).on_conflict_do_nothing().returning(revoked_tokens.c.jti)
     return tx.connection.execute(added).first() is not None
 
