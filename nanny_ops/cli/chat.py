@@ -23,7 +23,10 @@ from nanny_ops.protocol.clock import stamp_micros
 from nanny_ops.protocol.run import AgentAnswer, PendingAction
 
 single = Noun()
-app = Noun("Talk to the assistant; without a command, start a conversation.", subcommand_metavar="[COMMAND [ARGS]...]")
+app = Noun(
+    "Talk to the assistant, and approve its plans.\n\nWithout a command, start a conversation.",
+    subcommand_metavar="[COMMAND [ARGS]...]",
+)
 #: Characters of a thread's id, and of its short form; threads among which a short form is looked up.
 WHOLE, SHORT, SEARCHED = 39, 15, 1000
 #: Bytes that are read from a pipe at most.

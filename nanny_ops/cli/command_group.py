@@ -23,6 +23,7 @@ WIDER = frozenset({"--all", "--gone"})
 #: What a list holds, where that is not the noun with an s.
 MANY = {
     "nanny-ops audit list": "entries",
+    "nanny-ops chat list": "conversations",
     "nanny-ops event list": "events",
     "nanny-ops node patch list": "maintenances",
     "nanny-ops patch list": "patch orders",
@@ -31,6 +32,7 @@ MANY = {
     "nanny-ops play list": "reports of plays",
     "nanny-ops playbook runs": "runs",
     "nanny-ops script list": "scripts",
+    "nanny-ops supply list": "supply options",
     "nanny-ops task list": "failed tasks",
     "nanny-ops team members": "members",
     "nanny-ops pending list": "hosts or guests",

@@ -36,7 +36,10 @@ class _RemoteToolbox:
 def mcp(
     propose: Annotated[bool, typer.Option("--propose", help="Also offer tools that ask for your approval.")] = False,
 ) -> None:
-    """Serve the read-only tools to an MCP client on standard input and output."""
+    """Offer the assistant's tools to an MCP client.
+
+    The read-only tools are served on standard input and output.
+    """
     try:
         from nanny_ops.mcp_server import McpServer
     except ModuleNotFoundError as error:

@@ -25,7 +25,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "storage": ("nanny_ops.cli.proxmox:storage", "Storages of each node."),
         "task": ("nanny_ops.cli.proxmox:task", "Failed tasks of Proxmox VE."),
         "event": ("nanny_ops.cli.event", "Changes in the fleet."),
-        "notification": ("nanny_ops.cli.notification", "Mail, chat and webhooks about events."),
+        "notification": ("nanny_ops.cli.notification", "Send failures and digests by mail, chat or webhook."),
     },
     "Patching": {
         "pending": ("nanny_ops.cli.upkeep", "Pending updates and restarts."),

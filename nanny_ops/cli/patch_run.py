@@ -26,6 +26,8 @@ WHICH, HOW, AROUND = "Targets", "How", "Around it"
 Words = list[str] | None
 
 
+EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
+ONLY_HELP = "Only these packages; repeatable or comma-separated."
 #: Options whose names and values are those of the order.
 AS_TYPED = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
@@ -61,8 +63,8 @@ class Typed:
     exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=WHICH)] = None
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=WHICH)] = None
     apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Install updates, or only list them.")] = False
-    exclude: Annotated[Words, typer.Option(help="Packages to skip; repeatable or comma-separated.")] = None
-    only: Annotated[Words, typer.Option(help="Only these packages; repeatable or comma-separated.")] = None
+    exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
+    only: Annotated[Words, typer.Option(help=ONLY_HELP)] = None
     security_only: Annotated[
         bool, typer.Option("--security-only", help="Only security updates.", rich_help_panel=HOW)
     ] = False

@@ -11,7 +11,7 @@ from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_batch import came_to
-from nanny_ops.cli.rollout_terms import to_terms, with_terms
+from nanny_ops.cli.rollout_terms import PANEL, to_terms, with_terms
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show
 from nanny_ops.client import Client
@@ -35,10 +35,12 @@ ACTIONS: dict[RolloutAction, str] = {
     "abort": "End it for good; running orders finish.",
 }
 Key = Annotated[str, whole_id("ROLLOUT", "rollouts")]
-Title = Annotated[str, typer.Argument(metavar="[NAME]", help="A name for the rollout.")]
+Title = Annotated[str, typer.Argument(metavar="NAME")]
 Window = Annotated[str, typer.Option(help="Work only in this window.")]
-Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).")]
-Hash = Annotated[str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.")]
+Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]
+Hash = Annotated[
+    str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.", rich_help_panel=PANEL)
+]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or halts.")]
 
 

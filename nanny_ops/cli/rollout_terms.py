@@ -11,7 +11,7 @@ import typer
 from nanny_ops.cli import patch_choice, patch_run
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.duration import parse_duration
-from nanny_ops.cli.patch_run import Words
+from nanny_ops.cli.patch_run import HOW, Words
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.rollout import RebootRule
 
@@ -27,6 +27,9 @@ NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failur
 class Terms(patch_run.Typed):
     """The options, as typed."""
 
+    # Common options in "patch run"; here the help has no room for them.
+    exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=HOW)] = None
+    only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=HOW)] = None
     ring: Annotated[Words, typer.Option(help=f"The next ring, with commas: {RING}.", rich_help_panel=PANEL)] = None
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
     reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"

@@ -23,11 +23,16 @@ from nanny_ops.protocol.choice import refusal
 from nanny_ops.protocol.schedule import ScheduleRequest
 
 app = Noun("Patch in each occurrence of a window.")
-Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="Its name.")]
+PANEL = "Schedule"
+Name = Annotated[str, typer.Argument(metavar="SCHEDULE")]
 Only = Annotated[str, typer.Option("--schedule", help="Only this schedule.")]
-Description = Annotated[str | None, typer.Option(help="What it is for.")]
-Offline = Annotated[bool | None, typer.Option(help="Let agents open the window without the control plane.")]
-Maintenance = Annotated[bool | None, typer.Option(help="Drain and patch the selected nodes, as 'node patch' does.")]
+Description = Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=PANEL)]
+Offline = Annotated[
+    bool | None, typer.Option(help="Let agents open the window without the control plane.", rich_help_panel=PANEL)
+]
+Maintenance = Annotated[
+    bool | None, typer.Option(help="Drain and patch the selected nodes, as 'node patch' does.", rich_help_panel=PANEL)
+]
 
 
 @app.command("add")
@@ -75,9 +80,11 @@ def show(schedule: Name, as_json: AsJson = False) -> None:
 def change(
     context: typer.Context,
     schedule: Name,
-    rename: Annotated[str | None, typer.Option(help="A new name.")] = None,
+    rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
     window: Annotated[str | None, typer.Option(help="Another window.")] = None,
-    unset: Annotated[list[str] | None, typer.Option(help="Options to reset, such as security-only.")] = None,
+    unset: Annotated[
+        list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
+    ] = None,
     description: Description = None,
     offline: Offline = None,
     maintenance: Maintenance = None,

@@ -21,6 +21,7 @@ from nanny_ops.protocol.window import LARGEST_CALENDAR, WindowRequest
 app = Noun("Times in which the fleet may be patched.")
 Name = Annotated[str, typer.Argument(metavar="WINDOW", help="Its name.")]
 SOURCE = "FILE|URL"
+DETAILS, BLACKOUTS = "Details", "Blackouts"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,20 +34,28 @@ class Options:
     calendar: Annotated[str | None, typer.Option(metavar=SOURCE, help="Start with the events of an iCal calendar.")] = (
         None
     )
-    summary: Annotated[str | None, typer.Option(help="Only events whose summary contains this.")] = None
+    summary: Annotated[
+        str | None, typer.Option(help="Only events whose summary contains this.", rich_help_panel=DETAILS)
+    ] = None
     duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.")] = None
     time_zone: Annotated[str | None, typer.Option("--time-zone", "--timezone", help="IANA name; UTC by default.")] = (
         None
     )
-    jitter: Annotated[str | None, typer.Option(help="Delay the start by up to this time.")] = None
+    jitter: Annotated[str | None, typer.Option(help="Delay the start by up to this time.", rich_help_panel=DETAILS)] = (
+        None
+    )
     blackout: Annotated[
-        list[str] | None, typer.Option(help="Add days without changes: 2027-12-24..2028-01-02=Freeze.")
+        list[str] | None,
+        typer.Option(help="Add days without changes: 2027-12-24..2028-01-02=Freeze.", rich_help_panel=BLACKOUTS),
     ] = None
-    holidays: Annotated[list[str] | None, typer.Option(help="Add public holidays: US, DE-BY.")] = None
+    holidays: Annotated[
+        list[str] | None, typer.Option(help="Add public holidays: US, DE-BY.", rich_help_panel=BLACKOUTS)
+    ] = None
     blackout_calendar: Annotated[
-        list[str] | None, typer.Option(metavar=SOURCE, help="Add the events of a calendar as blackouts.")
+        list[str] | None,
+        typer.Option(metavar=SOURCE, help="Add the events of a calendar as blackouts.", rich_help_panel=BLACKOUTS),
     ] = None
-    description: Annotated[str | None, typer.Option(help="What it is for.")] = None
+    description: Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=DETAILS)] = None
 
 
 def _with_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -101,8 +110,10 @@ def preview(
 @_with_options
 def change(
     window: Name,
-    rename: Annotated[str, typer.Option(help="A new name.")] = "",
-    clear_blackouts: Annotated[bool, typer.Option("--clear-blackouts", help="Remove its blackouts first.")] = False,
+    rename: Annotated[str, typer.Option(help="A new name.", rich_help_panel=DETAILS)] = "",
+    clear_blackouts: Annotated[
+        bool, typer.Option("--clear-blackouts", help="Remove its blackouts first.", rich_help_panel=BLACKOUTS)
+    ] = False,
     as_json: AsJson = False,
     **given: Any,
 ) -> None:

@@ -16,7 +16,8 @@ from tests.routers import ROUTERS
 VERBS = re.compile(
     "acknowledge|append|cancel|create|delete|download|endorse|enroll|export|fail|find|get|ingest|list|login|logout|move"
     "|open|preview|refresh|release|remove|rename|renew|report|resume|retire|revoke|set|sign|stream|subscribe|update"
-    "|approve|upload|validate"
+    "|approve|upload|validate|abort|add|change|clear|generate|halt|issue|pause|plan|replace|retry|run|search|send"
+    "|skip|toggle"
 )
 
 

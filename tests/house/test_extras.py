@@ -17,13 +17,17 @@ IMPORTED_AS = {
     "pyjwt": "jwt",
     "python-multipart": "python_multipart",
     "annotated-types": "annotated_types",
+    "markdown-it-py": "markdown_it",
+    "python-dateutil": "dateutil",
     "pyyaml": "yaml",
 }
 #: Distributions that come with another and are part of what it offers.
-BROUGHT = {"fastapi": {"starlette"}, "pydantic": {"pydantic_core"}, "typer": {"shellingham"}}
+BROUGHT = {"fastapi": {"starlette"}, "jinja2": {"markupsafe"}, "pydantic": {"pydantic_core"}, "typer": {"shellingham"}}
 #: Files, or functions in them, that are used only where another library is, too.
 LOADED_BY = {
     "nanny_ops/lab/pytest_plugin.py": "pytest",
+    # For tests, benchmarks and screenshots, which need the extra "test".
+    "nanny_ops/lab/browser.py": "playwright",
     # Run by the system's Python.
     "nanny_ops/machine/ebpf/bcc_runner.py": "bcc",
     # Imported where a playbook is run or looked at, which needs the extra "ansible".
@@ -61,6 +65,7 @@ def test_an_extra_brings_nothing_that_is_not_used(extra: str) -> None:
     used = {name for file in files(extra) for name in imports(file)}
     # Loaded by name, by the library that is imported: a driver, a server's loop and parser, a form parser, templates.
     by_name = {"psycopg", "uvloop", "httptools", "python_multipart", "uvicorn"}
+    by_name |= {"tzdata", "websockets"}  # by zoneinfo and uvicorn
     assert offered(extra, deep=False) - used - by_name == set()
 
 

@@ -16,7 +16,7 @@ def test_files_are_named_after_the_present_version() -> None:
         capture_output=True,
         text=True,
     )
-    files = [ROOT / name for name in listed.stdout.split()]
+    files = [ROOT / name for name in listed.stdout.split() if not name.endswith(".webp")]
     found = {(file.name, version) for file in files for version in NAMED.findall(file.read_text("utf-8"))}
     assert found
     assert {version for _, version in found} == {nanny_ops.__version__}, found

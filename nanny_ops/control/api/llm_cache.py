@@ -2,7 +2,8 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter, Body
+from fastapi import APIRouter
+from pydantic import BaseModel, Field, StrictBool
 
 from nanny_ops.control.api.access import AsUser
 from nanny_ops.control.api.state import Control
@@ -10,6 +11,18 @@ from nanny_ops.control.services import llm_cache as service
 from nanny_ops.protocol.llm_cache import CacheChanged, CacheCleared, CacheStats, ModelConfig
 
 router = APIRouter(prefix="/api/llm-cache", tags=["model cache"])
+
+
+class CacheToggle(BaseModel):
+    """Whether answers are cached."""
+
+    enabled: StrictBool
+
+
+class CacheTtl(BaseModel):
+    """The seconds for which new answers are kept."""
+
+    ttl: Annotated[int, Field(ge=60, le=86_400)]
 
 
 @router.get("/stats")
@@ -27,19 +40,16 @@ async def clear_cache(who: AsUser, control: Control, llm_config_name: ModelConfi
 
 
 @router.post("/toggle")
-async def toggle_cache(
-    enabled: Annotated[bool, Body(embed=True, strict=True)], who: AsUser, control: Control
-) -> CacheChanged:
+async def toggle_cache(body: CacheToggle, who: AsUser, control: Control) -> CacheChanged:
     """Switch the cache on or off; while off it is neither read nor written. Needs the role admin."""
-    found = await control.database.write(lambda tx: service.configure(tx, who, control.clock(), enabled=enabled))
-    message = f"Cache {'enabled' if enabled else 'disabled'} successfully"
+    found = await control.database.write(lambda tx: service.configure(tx, who, control.clock(), enabled=body.enabled))
+    message = f"Cache {'enabled' if body.enabled else 'disabled'} successfully"
     return CacheChanged(cache_enabled=found.cache_enabled, default_ttl=found.default_ttl, message=message)
 
 
 @router.put("/ttl")
-async def set_cache_ttl(
-    ttl: Annotated[int, Body(embed=True, ge=60, le=86_400)], who: AsUser, control: Control
-) -> CacheChanged:
+async def set_cache_ttl(body: CacheTtl, who: AsUser, control: Control) -> CacheChanged:
     """Set the seconds for which new answers are kept. Needs the role admin."""
+    ttl = body.ttl
     found = await control.database.write(lambda tx: service.configure(tx, who, control.clock(), ttl=ttl))
     return CacheChanged(cache_enabled=found.cache_enabled, default_ttl=ttl, message=f"Answers are kept {ttl} seconds")

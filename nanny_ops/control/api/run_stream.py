@@ -23,9 +23,12 @@ from nanny_ops.protocol.operation import OPEN
 HEADERS = {"Cache-Control": "no-cache", "Connection": "keep-alive", "X-Accel-Buffering": "no"}
 RETRY = b"retry: 3000\n"
 _EVENT = {"type": "object", "properties": {"data": {"type": "string", "contentMediaType": "application/json"}}}
-#: For ``responses``; the schema is that of each event.
+#: For ``responses``; the body is text, and ``itemSchema`` describes each event.
 STREAM: dict[int | str, dict[str, Any]] = {
-    200: {"description": "Server-sent events", "content": {"text/event-stream": {"schema": _EVENT}}}
+    200: {
+        "description": "Server-sent events",
+        "content": {"text/event-stream": {"schema": {"type": "string"}, "itemSchema": _EVENT}},
+    }
 }
 #: Events read at once, open streams of one person, and seconds in which a reader must take what it is sent.
 PAGE, PER_PERSON, PATIENCE = 100, 100, 60.0

@@ -32,7 +32,10 @@ def empty(monkeypatch: pytest.MonkeyPatch) -> None:
     """A control plane on which there is nothing."""
 
     def answer(request: httpx.Request) -> httpx.Response:
-        return httpx.Response(200, json=[] if "signing-keys" in request.url.path else {"items": [], "total": 0})
+        if request.url.params.get("envelope") == "true":
+            return httpx.Response(200, json={"data": [], "pagination": {"total": 0, "has_more": False}})
+        is_bare = any(name in request.url.path for name in ("signing-keys", "supply-catalog"))
+        return httpx.Response(200, json=[] if is_bare else {"items": [], "total": 0})
 
     def client(*given: Any, **more: Any) -> Client:
         return Client(*given, **more, transport=httpx.MockTransport(answer))
@@ -67,11 +70,14 @@ def test_whatever_prints_json_prints_wide_tables() -> None:
 
 
 LISTS = [words for words in ALL if words[-1] in {"list", "runs"}]
+#: The arguments of lists that need some.
+ARGUMENTS: dict[tuple[str, ...], tuple[str, ...]] = {("schedule", "runs"): ("nightly",)}
 
 
 @pytest.mark.usefixtures("empty")
 @pytest.mark.parametrize("words", LISTS, ids=" ".join)
 def test_an_empty_list_says_so(words: tuple[str, ...]) -> None:
+    words += ARGUMENTS.get(words, ())
     said = CliRunner().invoke(operator.app, words, prog_name="nanny-ops")
     assert (said.exit_code, said.stdout) == (0, "")
     assert said.stderr.startswith("No ")
