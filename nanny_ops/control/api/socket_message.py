@@ -2,6 +2,7 @@
 
 import asyncio
 import heapq
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Annotated, Any
 
@@ -17,7 +18,7 @@ from nanny_ops.control.services import thread as threads
 from nanny_ops.control.services.limit import SOCKET_EXCESS, SOCKET_MESSAGES
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.turn import Question
-from nanny_ops.errors import BadRequest, MessageInvalid, NannyError, RateLimited
+from nanny_ops.errors import BadRequest, Forbidden, MessageInvalid, NannyError, NotFound, RateLimited
 from nanny_ops.protocol import choice
 from nanny_ops.protocol.run import Decision
 
@@ -214,10 +215,14 @@ class Inbox:
         )
 
     async def _choose_thread(self, who: Person, named: str | None) -> str:
-        """Return the named thread, else the last one of this connection, else the person's newest, else none."""
-        if known := named or self._thread_id:
-            return known
-        newest = await self.connection.control.database.read(lambda tx: threads.newest(tx, who))
+        """Return the named thread, else this connection's last if it is active, else the newest, else none."""
+        if named:
+            return named
+        read = self.connection.control.database.read
+        with suppress(NotFound, Forbidden):  # deleted, or about a team that the person has left
+            if self._thread_id and (await read(lambda tx: threads.get(tx, who, self._thread_id))).archived_at is None:
+                return self._thread_id
+        newest = await read(lambda tx: threads.newest(tx, who))
         return newest.id if newest else ""
 
     async def _send_history(self, who: Person, thread_id: str, limit: int) -> None:

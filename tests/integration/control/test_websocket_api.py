@@ -239,3 +239,14 @@ def test_a_script_in_chromium(plane: ServedApp, tab: Page) -> None:
     assert re.fullmatch(r"conn_\d+\nTriageSubAgent: .*\ntool \w+.*\ndone .+\nclosed 1000", log, re.DOTALL)
     assert "undefined" not in log
     assert tab.evaluate(CLIENT, url + "null") == ["closed 4000"]
+
+
+def test_an_archived_thread_is_not_the_default(plane: ServedApp) -> None:
+    user = plane.account()
+    with plane.socket(user) as socket:
+        send(socket, "user_message", text="Hello")
+        archived = until(socket)[0]["payload"]["thread_id"]
+        plane.http.delete(f"/api/threads/{archived}", headers=user.headers)
+        send(socket, "user_message", text="Hello")
+        assert receive(socket)["type"] == "agent_started"
+        assert until(socket)[-1]["payload"]["thread_id"] != archived
