@@ -92,7 +92,8 @@ async def identify(settings: Settings, attempt: Attempt, code: str, now: datetim
     keys = await remote_json.request(NAME, provider.jwks_uri)
     claims = verify(tokens, keys, provider.issuer, settings.oidc_client_id, attempt.nonce, now)
     subject = claims["sub"]
-    if "email" not in claims and provider.userinfo_endpoint:  # some providers keep the ID token minimal
+    is_complete = "email" in claims and ("email_verified" in claims or settings.oidc_trust_email)
+    if not is_complete and provider.userinfo_endpoint:  # some providers keep the ID token minimal
         _demand_tls(provider.userinfo_endpoint)
         headers = {"Authorization": f"Bearer {tokens.get('access_token')}"}
         claims = await remote_json.request(NAME, provider.userinfo_endpoint, headers=headers)

@@ -65,3 +65,8 @@ def test_metadata_must_have_the_issuer_and_tls(
 ) -> None:
     with pytest.raises(Misconfigured):
         identify(monkeypatch, now, METADATA | changes)
+
+
+def test_a_missing_verification_comes_from_the_profile(monkeypatch: pytest.MonkeyPatch, now: datetime) -> None:
+    profile = {"sub": "1", "email": "a@example.com", "email_verified": True}
+    assert identify(monkeypatch, now, METADATA, tokens(now, email="a@example.com"), KEYS, profile).email_verified
