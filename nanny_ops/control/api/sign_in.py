@@ -138,7 +138,8 @@ async def finish_single_sign_on(
 def _refuse(target: str, code: str) -> RedirectResponse:
     if origin_of(target):
         return _with_fragment(target, {"error": code, "error_description": browser.SIGN_IN_ERRORS[code]})
-    return RedirectResponse(f"{browser.SIGN_IN_PAGE}?error={code}", 302)
+    query = {"error": code} | ({"next": target} if target not in {"", browser.HOME_PAGE} else {})
+    return RedirectResponse(f"{browser.SIGN_IN_PAGE}?{urlencode(query)}", 302)
 
 
 def _with_fragment(target: str, values: dict[str, Any]) -> RedirectResponse:

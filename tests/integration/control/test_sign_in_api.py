@@ -151,3 +151,9 @@ def test_a_browser_returns_to_the_page_that_it_asked_for(plane: ServedApp, tab: 
     tab.keyboard.press("Enter")
     expect(tab).to_have_url(f"{plane.url}/console/account")
     expect(tab.get_by_role("main")).to_contain_text("viewer in default")
+
+
+def test_a_refusal_keeps_the_page_that_was_asked_for(plane: ServedApp, provider: httpx.Client) -> None:
+    target = "/device?user_code=BCDF-GHJK"
+    page = plane.http.get(authorize(plane, provider, "nobody@example.com", target), follow_redirects=True)
+    assert f'name="next" value="{target}"' in page.text
