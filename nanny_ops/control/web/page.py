@@ -120,7 +120,8 @@ async def _refuse(request: Request, error: NannyError) -> Response:
         return _PageAgain(request.state.origin)
     status = getattr(error, "operator_status", error.status)
     heading = HEADINGS.get(status) or HTTPStatus(status).phrase.capitalize()
-    page = view.render(request, who, "error.html", {"heading": heading, "message": error.message})
+    values = {"heading": heading, "message": error.message, "status": status, "form_page": request.state.origin}
+    page = view.render(request, who, "error.html", values)
     return HTMLResponse(page.body, status, error.headers)
 
 

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.web.conftest import submit
+from tests.unit.control.web.conftest import sign_in_as, submit
 
 
 def test_pages_have_a_strict_policy_and_are_not_stored(console: TestClient) -> None:
@@ -29,3 +29,15 @@ def test_a_form_cannot_lead_to_another_site(console: TestClient) -> None:
         submit(console, "/device", "/console/theme", theme="dark", _page="//example.com/").url
         == "http://testserver/console"
     )
+
+
+def test_a_form_of_an_earlier_session_links_to_its_page(console: TestClient) -> None:
+    page = submit(console, "/console/tokens", "/console/theme", csrf="old", theme="dark")
+    assert '<a href="/console/tokens">Reload the page</a>' in page.text
+
+
+def test_a_page_that_the_chosen_team_hides_says_so(fleet: TestClient) -> None:
+    admin = sign_in_as(fleet, "admin", "lab")
+    assert "You see only" not in admin.get("/console/guests/none").text
+    submit(admin, "/device", "/console/scope", scope="lab")
+    assert "You see only the team <bdi>lab</bdi>" in admin.get("/console/guests/guest-100").text
