@@ -52,11 +52,11 @@ def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, b
     return sorted(items), upto, more
 
 
-async def identify(control: State, token: str) -> Person:
-    """Return who holds a token now. Raises Unauthorized, Forbidden, Unavailable."""
+async def identify(control: State, token: str, team: str = "") -> Person:
+    """Return who holds a token now, within ``team`` if one is named. Raises Unauthorized, Forbidden, Unavailable."""
     who = only_person((await control.sessions.resolve(token, control.clock()))[0])
     who.allow("read")
-    return who
+    return who.within(who.granted_team("viewer", "read", team)) if team else who
 
 
 @dataclass(eq=False, slots=True)
@@ -68,6 +68,8 @@ class Connection:
     user_id: str
     token: str = field(repr=False)
     totals: Counter[str]
+    #: The team that the handshake has named, if any.
+    team_id: str = ""
     #: Ends the wait for messages.
     deadline: asyncio.Timeout | None = None
     closing: tuple[int, str] | None = None
@@ -154,7 +156,7 @@ class Connection:
     async def _write(self) -> None:
         try:
             while self._outbox or self._replay:
-                who = await identify(self.control, self.token)
+                who = await identify(self.control, self.token, self.team_id)
                 if self._replay is not None:
                     await self._write_replay(who, *self._replay)
                 while self._outbox and self._replay is None:

@@ -177,7 +177,7 @@ class Inbox:
 
     async def _work(self) -> None:
         while self._waiting:
-            who = await identify(self.connection.control, self.connection.token)
+            who = await identify(self.connection.control, self.connection.token, self.connection.team_id)
             try:
                 await self._handle(who, heapq.heappop(self._waiting)[2])
             except BadRequest as error:

@@ -21,6 +21,7 @@ from nanny_ops.control.api.state import State, bearer
 from nanny_ops.control.services import audit
 from nanny_ops.control.services import run as runs
 from nanny_ops.control.services import ticket as tickets
+from nanny_ops.control.services.principal import TEAM_HEADER
 from nanny_ops.control.settings import is_loopback
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.audit_actor import CALLER
@@ -103,13 +104,13 @@ async def _open(hub: Hub, inbox: Inbox, request: HTTPConnection) -> None:
     connection, control, name = inbox.connection, inbox.connection.control, hub.next_id()
     _check_handshake(control, request)
     connection.token = await _read_token(control, request)
-    who = await identify(control, connection.token)
+    who = await identify(control, connection.token, request.headers.get(TEAM_HEADER, ""))
     last_seq = request.query_params.get("last_seq", "")
     if last_seq and not (last_seq.isdecimal() and len(last_seq) < 19):
         connection.close(Close.INVALID_MESSAGE, "WS_MESSAGE_INVALID: last_seq must be the seq of a frame.")
         return
     CALLER.set(audit.caller(who, request.client.host if request.client else "unknown", name))
-    connection.user_id = who.id
+    connection.user_id, connection.team_id = who.id, who.chosen
     await hub.join(connection)
     position, live = await control.database.read(lambda tx: (events.last_order_seq(tx), runs.live(tx, who)))
     connection.position = inbox.opened_at = position

@@ -18,6 +18,7 @@ from tests.served_app import (
     PATIENCE,
     Frame,
     ServedApp,
+    close_code,
     plane,
     receive,
     send,
@@ -250,3 +251,17 @@ def test_an_archived_thread_is_not_the_default(plane: ServedApp) -> None:
         send(socket, "user_message", text="Hello")
         assert receive(socket)["type"] == "agent_started"
         assert until(socket)[-1]["payload"]["thread_id"] != archived
+
+
+def test_the_team_header_limits_a_connection(plane: ServedApp) -> None:
+    admin, lab = plane.account("admin"), {"Nanny-Team": "lab"}
+    with plane.connect(additional_headers=admin.headers | lab) as socket:
+        assert close_code(socket) == 1008
+    plane.http.post("/api/teams", json={"name": "lab"}, headers=admin.headers).raise_for_status()
+    with plane.socket(admin, additional_headers=lab) as socket:
+        plane.http.post("/api/agent/message", json={"message": "Hello"}, headers=admin.headers).raise_for_status()
+        send(socket, "start_agent", request=QUESTION)
+        thread_id = until(socket)[0]["payload"]["thread_id"]
+    assert [thread["id"] for thread in plane.http.get("/api/threads", headers=admin.headers | lab).json()] == [
+        thread_id
+    ]
