@@ -91,11 +91,15 @@ class Run:
         self.enter("awaiting_approval", reason)
         self.emit("approval_requested", plan_hash=self.progress.plan_hash, expires_at=stamp_micros(expires_at))
 
-    def refresh_plan(self) -> bool:
-        """Plan again, and ask for approval again if the plan has changed; return whether it has."""
+    def current_plan(self) -> rollout_plan.Plan:
+        """Plan again; it only reads, and needs no lock."""
         touched = any(ring["started"] or ring["skipped"] for ring in self.progress.rings)
         reselect = not touched and "retry_of" not in self.order.request
-        plan = rollout_plan.remake(self.tx, self.progress, self.request, self.now, reselect=reselect)
+        return rollout_plan.remake(self.tx, self.progress, self.request, self.now, reselect=reselect)
+
+    def refresh_plan(self) -> bool:
+        """Plan again, and ask for approval again if the plan has changed; return whether it has."""
+        plan = self.current_plan()
         if plan.digest() == self.progress.plan_hash:
             return False
         rollout_plan.save(self.tx, self.progress, plan)

@@ -1,12 +1,13 @@
 """Rollouts as people see them."""
 
 from collections import Counter
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.services import order as orders
 from nanny_ops.control.services import rollout_plan
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.rollout_state import request_of
+from nanny_ops.control.services.rollout_state import Run, request_of
 from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import rollout as store
 from nanny_ops.control.store.database import Tx
@@ -51,10 +52,14 @@ def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tup
 
 
 def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
-    """Return the plan of a rollout. Raises NotFound."""
-    order = orders.get(tx, person, rollout_id, "rollout")
-    progress = store.get(tx, order.id)
-    return rollout_plan.to_response(tx, progress, rollout_plan.load(tx, progress, request_of(order)), now)
+    """Return the plan of a rollout. Raises NotFound.
+
+    One that awaits approval is made again, as the approval will do, but not stored: reading drops no approval.
+    """
+    run = Run.load(tx, orders.get(tx, person, rollout_id, "rollout"), now)
+    if run.progress.state == "awaiting_approval":
+        return rollout_plan.to_response(tx, replace(run.progress, plan_hash=""), run.current_plan(), now)
+    return rollout_plan.to_response(tx, run.progress, rollout_plan.load(tx, run.progress, run.request), now)
 
 
 def targets(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.services import rollout_action
+from nanny_ops.control.services import rollout_action, rollout_view
 from nanny_ops.control.services.principal import Person
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.rollout import Rollout
@@ -19,8 +19,8 @@ __all__ = ["sim"]
 SECOND = replace(PERSON, id="user-2", email="second@example.com")
 
 
-def approve(sim: SimulatedFleet, key: str, person: Person = PERSON) -> Rollout:
-    seen = sim.get(key).plan_hash
+def approve(sim: SimulatedFleet, key: str, person: Person = PERSON, seen: str = "") -> Rollout:
+    seen = seen or sim.get(key).plan_hash
     sim.database.write_now(lambda tx: rollout_action.refresh(tx, person, key, sim.now))
     return sim.database.write_now(lambda tx: rollout_action.approve(tx, person, key, seen, sim.now))
 
@@ -124,3 +124,13 @@ def test_a_late_success_is_not_patched_again(sim: SimulatedFleet) -> None:
     sim.act(key, "retry")
     sim.run()
     assert (sim.begun(), sim.targets(key)["db"].state) == (["db", "mail", "mail"], "succeeded")
+
+
+def test_the_plan_that_is_shown_can_be_approved_at_once(sim: SimulatedFleet) -> None:
+    key = sim.start(approvers=2)
+    before = approve(sim, key)
+    sim.add_cluster("far", ["far1"], {"new": ""})
+    shown = sim.database.read_now(lambda tx: rollout_view.plan(tx, SECOND, key, sim.now))
+    assert (len(shown.rings[0].targets), sim.get(key)) == (7, before)
+    after = approve(sim, key, SECOND, shown.hash)
+    assert (after.state, [item.user_id for item in after.approvals]) == ("awaiting_approval", [SECOND.id])
