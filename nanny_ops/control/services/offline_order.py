@@ -55,6 +55,10 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
     for target in targets:
         if target.place in taken or fleet.services(target):
             continue
+        # Packages of a node restart corosync: agents that all begin at the window's start would cost quorum.
+        cluster = fleet.scope(target.place[0]).cluster
+        if target.guest is None and request.policy.mode == "apply" and cluster is not None and cluster.size > 1:
+            continue
         try:
             order = rollout_order.draft(tx, request, target, "patch", schedule.updated_by, now)
         except NannyError:  # the rollout lists it as left out, with the reason

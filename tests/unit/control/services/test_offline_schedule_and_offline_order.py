@@ -25,8 +25,8 @@ AGENT = HostAgent("pve1", TEAM, "pve1")
 START = OfflineStart(claim="c", started_at="2026-01-31T03:00:10Z")
 
 
-def issue(night: ScheduledFleet, folder: Path) -> list[dict[str, Any]]:
-    signed = night.database.write_now(lambda tx: offline_schedule.issue(tx, AGENT, load_signer(folder), night.now))
+def issue(night: ScheduledFleet, folder: Path, agent: HostAgent = AGENT) -> list[dict[str, Any]]:
+    signed = night.database.write_now(lambda tx: offline_schedule.issue(tx, agent, load_signer(folder), night.now))
     return json.loads(signed.document)["occurrences"]
 
 
@@ -66,3 +66,12 @@ def test_a_report_after_an_outage(night: ScheduledFleet, tmp_path: Path, hours: 
         assert night.database.write_now(lambda tx: offline_schedule.adopt(tx, AGENT, key, START, night.now)).lease == 1
     night.run(60)
     assert (night.states(), night.told().count("ran_offline"), "web1" in night.begun()) == ([state], 1, False)
+
+
+def test_nodes_of_a_cluster_are_not_held_and_take_turns(night: ScheduledFleet, tmp_path: Path) -> None:
+    night.add_cluster("pair", ["left", "right"], {"app": ""})
+    night.add(offline=True, select={"kinds": ["host"]})
+    holders = [name for name in ("pve1", "left", "right") if issue(night, tmp_path, HostAgent(name, TEAM, name))]
+    night.run(2 * HOUR)
+    first, second = (job for job in night.jobs if job.machine.name != "pve1")
+    assert (first.end <= second.start, holders) == (True, ["pve1"])
