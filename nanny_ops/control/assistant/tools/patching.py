@@ -293,6 +293,8 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
         if start:
             until = (start + start_time.DURATION).isoformat()
             prepared = rollout.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
+            # The end is part of the hash, and only a rollout with a hash is limited to the packages of its plan.
+            prepared.order.request["plan_hash"] = prepared.plan.digest()
         made = rollout.create(view.tx, prepared, view.now).id
         message = f"Created the rollout. See 'nanny-ops rollout show {made}'."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[made])

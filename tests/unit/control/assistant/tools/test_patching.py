@@ -58,11 +58,13 @@ async def test_an_outdated_plan_is_refused(site: Site) -> None:
         site.approve(action)
 
 
-async def test_an_approval_after_the_start_keeps_the_end(site: Site) -> None:
+async def test_an_approval_after_the_start_keeps_the_end_and_the_plan(site: Site) -> None:
     [action] = (await site.ask("patch web1 in 1 minute")).pending_actions
     site.now += timedelta(seconds=61)
     site.approve(action)
     assert site.placed("rollout")[0].request["until"] == "2026-01-31T09:01:00+01:00"
+    [rollout], _ = site.database.read_now(lambda tx: rollout_view.page(tx, site.person, 1, 0))
+    assert rollout.request.plan_hash == rollout.plan_hash
 
 
 @pytest.mark.parametrize("rights", [{"roles": {TEAM: "viewer"}}, {"scopes": ["read"]}])
