@@ -11,6 +11,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import Literal
 
+from nanny_ops.control.services import validators
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.selection import Candidate
@@ -39,6 +40,8 @@ HA_OFF = frozenset({"stopped", "disabled", "ignored"})
 #: The vote of a node with an agent counts only if that was heard within three of its usual reports.
 HEARD_WITHIN = timedelta(seconds=90)
 HA = "ha:"
+#: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.
+FEW_SERVICES = 10
 
 
 @dataclass(frozen=True)
@@ -68,6 +71,7 @@ class Availability:
         self._patterns = [pattern.lower() for pattern in patterns]
         self._scopes: dict[str, Scope] = {}
         self._members: dict[Place, list[Candidate]] = {}
+        self._by_service: dict[str, dict[str, list[Candidate]]] = {}
         self._services: dict[Place, list[str]] = {}
 
     def scope(self, key: str) -> Scope:
@@ -178,10 +182,31 @@ class Availability:
         """Return the members of a service: an HA group ends at its cluster, a tag does not."""
         key = (scope if service.startswith(HA) else "", service)
         if key not in self._members:
-            scopes = [scope] if key[0] else store.scopes_with_tag(self._tx, self._team_id, service)
-            machines = (machine for name in scopes for machine in self.scope(name).machines.values())
-            self._members[key] = [machine for machine in machines if service in self.services(machine)]
+            scopes = [scope] if key[0] else self._scopes_with(service)
+            self._members[key] = [machine for name in scopes for machine in self._members_in(name).get(service, ())]
         return self._members[key]
+
+    def _members_in(self, scope: str) -> dict[str, list[Candidate]]:
+        if scope not in self._by_service:
+            self._by_service[scope] = {}
+            for machine in self.scope(scope).machines.values():
+                for service in self.services(machine):
+                    self._by_service[scope].setdefault(service, []).append(machine)
+        return self._by_service[scope]
+
+    def _scopes_with(self, tag: str) -> list[str]:
+        if len(self._members) < FEW_SERVICES:
+            return store.scopes_with_tag(self._tx, self._team_id, tag)
+        return sorted(self._scopes_by_tag.get(tag, ()))
+
+    @cached_property
+    def _scopes_by_tag(self) -> dict[str, set[str]]:
+        guests, hosts = store.tags_in_use(self._tx, self._team_id)
+        found: dict[str, set[str]] = {}
+        for scope, tags in hosts + [(key, validators.tags(text)) for key, text in guests]:
+            for tag in tags:
+                found.setdefault(tag.lower(), set()).add(scope)
+        return found
 
     @cached_property
     def _unsettled(self) -> list[Target]:

@@ -1,6 +1,6 @@
 """What a rollout is expected to do to each target, and when it is expected to end."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 from heapq import heappop, heappush
@@ -37,10 +37,19 @@ class Forecast:
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._upkeep = upkeep.of_teams(tx, [team_id])
         self._exceptions = package_exception.active(tx, team_id, micros(now))
+        self._wanted: dict[str, bool] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, int] = {}
         self._storages: dict[tuple[str, str], str] = {}
+        self._bodies: dict[int, dict[str, Any]] = {}
+        self._vmids: dict[str, list[int]] = {}
+
+    def expect(self, machines: Iterable[Candidate]) -> None:
+        """Name the targets that will be planned, so that those of a cluster are read together."""
+        for machine in machines:
+            if machine.guest is not None:
+                self._vmids.setdefault(machine.guest.scope, []).append(machine.guest.vmid)
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
         """Return the row and the plan of a target."""
@@ -75,7 +84,7 @@ class Forecast:
 
     def _enter(self, scope: str) -> None:
         if scope != self._scope:
-            self._scope = scope
+            self._scope, self._bodies = scope, {}
             self._pending, self._seen = store.pending(self._tx, self._team_id, scope)
             self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
 
@@ -86,10 +95,15 @@ class Forecast:
         return [
             package
             for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
-            if not _matches(package, excluded)
-            and (not policy.only or _matches(package, policy.only))
+            if self._is_wanted(package)
             and (package.security or not policy.security_only)
+            and not _matches(package, excluded)
         ]
+
+    def _is_wanted(self, package: PlannedPackage) -> bool:
+        if package.name not in self._wanted:
+            self._wanted[package.name] = not self._terms.policy.only or _matches(package, self._terms.policy.only)
+        return self._wanted[package.name]
 
     def _reboot(
         self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
@@ -109,7 +123,9 @@ class Forecast:
             return "none", "A host has no snapshot or backup."
         if policy.protect == "none":
             return "none", "The policy asks for no snapshot or backup."
-        body = inventory.bodies_of(self._tx, self._scope, [machine.guest.vmid]).get(machine.guest.vmid, {})
+        if (vmid := machine.guest.vmid) not in self._bodies:
+            self._bodies |= inventory.bodies_of(self._tx, self._scope, {vmid, *self._vmids.pop(self._scope, ())})
+        body = self._bodies.get(vmid, {})
         if policy.protect != "require-backup":
             return "snapshot", self._snapshot_gap(machine.node, body)
         age = self._now.timestamp() - (body.get("backup") or {}).get("last_at", 0)

@@ -92,7 +92,7 @@ def make(
     if len(wanted) > MOST_TARGETS:
         message = f"{len(wanted)} targets match, and a rollout may have {MOST_TARGETS}; narrow the selection"
         raise ValidationFailed(f"select: {message}.", field="select")
-    targets, refused = _accepted(tx, request, wanted, now)
+    targets, refused = _accepted(tx, team_id, request, wanted, now)
     skipped = [*refused, *chosen.skipped]
     if not targets:
         why = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
@@ -101,6 +101,7 @@ def make(
     rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
     ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
     forecast = Forecast(tx, team_id, request, now)
+    forecast.expect(targets)
     by_scope = sorted(ordered, key=lambda item: item[1][1].place)
     entries = [forecast.plan(target, ring, position) for position, (ring, target) in by_scope]
     return Plan(request, [ring for ring, _ in rings], sorted(entries, key=lambda entry: entry[0].position), skipped)
@@ -161,11 +162,12 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
 
 
 def _accepted(
-    tx: Tx, request: RolloutRequest, targets: Sequence[Candidate], now: datetime
+    tx: Tx, team_id: str, request: RolloutRequest, targets: Sequence[Candidate], now: datetime
 ) -> tuple[list[Candidate], list[Skipped]]:
     """Return the targets for which an order could be placed now, and the others with the reason."""
     accepted, refused = [], []
     with tx.together():  # nothing is written, but scripts and policies are read only once
+        selection.read_ahead(tx, team_id, targets)
         for target in targets:
             try:
                 rollout_order.draft(tx, request, target, "patch", "", now)

@@ -1,15 +1,17 @@
 """Which targets an order of many is for: every one that fits, and of those left out the reason."""
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
 from nanny_ops.control.services.upkeep import host_key
 from nanny_ops.control.services.validators import tags
 from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import policy as policies
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import selection as store
+from nanny_ops.control.store import upkeep
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.selection import GuestSummary
@@ -127,6 +129,18 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
             yield candidate
 
 
+def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
+    """Look up with a few queries what the orders of all targets ask for."""
+    scopes: dict[str, list[int]] = {}
+    for target in targets:
+        if target.guest is not None:
+            scopes.setdefault(target.guest.scope, []).append(target.guest.vmid)
+    for scope, vmids in scopes.items():
+        store.read_guests_ahead(tx, scope, vmids)
+    upkeep.read_ahead(tx, [team_id], {target.place for target in targets})
+    policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
+
+
 def skipped(candidate: Candidate, why: SkipReason, reason: str) -> Skipped:
     """Return that a target was left out."""
     return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=why, reason=reason)
@@ -228,7 +242,7 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.vmids or ranges:
         yield _in(candidate, wanted.vmids, ranges)
     if wanted.names:
-        yield any(fnmatchcase(candidate.name.lower(), pattern.lower()) for pattern in wanted.names)
+        yield _is_named(candidate.name, wanted.names)
     if wanted.tags:
         yield bool(set(candidate.tags).intersection(tag.lower() for tag in wanted.tags))
     if wanted.pools:
@@ -242,6 +256,13 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.updates:
         # What nothing is known of may have some: it is named among what was left out.
         yield candidate.pending is None or _has_updates(candidate, wanted.updates)
+
+
+def _is_named(name: str, patterns: Collection[str]) -> bool:
+    # A selection may list a thousand names, and to compare is far cheaper than to match.
+    if "[" not in name and name in patterns:
+        return True
+    return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
 
 
 def _why_not(candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:

@@ -83,6 +83,16 @@ def scopes_with_tag(tx: Tx, team_id: str, tag: str) -> list[str]:
     return list(tx.connection.execute(_TAGGED, {"team": team_id, "tag": pattern}).scalars())
 
 
+def tags_in_use(tx: Tx, team_id: str) -> tuple[list[tuple[str, str]], list[tuple[str, list[str]]]]:
+    """Return scope and tags of a team's guests, and of its hosts."""
+    of_guests = select(guests.c.scope, guests.c.tags).where(guests.c.team_id == team_id, guests.c.tags != "")
+    of_hosts = select(_AGENT_SCOPE, agents.c.tags).where(_ACTIVE)
+    return (
+        [(row[0], row[1]) for row in tx.connection.execute(of_guests).all()],
+        [(row[0], row[1]) for row in tx.connection.execute(of_hosts, {"team": team_id}).all()],
+    )
+
+
 def cluster(tx: Tx, scope: str) -> ClusterState | None:
     """Return the state of a cluster; None for the scope of a standalone host."""
     row = tx.connection.execute(_CLUSTER, {"scope": scope}).first()

@@ -17,8 +17,11 @@ def pending(tx: Tx, team_id: str, scope: str) -> tuple[dict[str, list[PlannedPac
     )
     found: dict[str, list[PlannedPackage]] = {}
     seen: dict[str, int] = {}
+    shared: dict[tuple[str, str, str, bool], PlannedPackage] = {}  # most targets have the same updates
     for agent_id, target, name, old, new, security, at in tx.connection.execute(query).all():
         key = f"host:{agent_id}" if target == "host" else target
-        found.setdefault(key, []).append(PlannedPackage(name=name, old_version=old, version=new, security=security))
+        if (change := (name, old, new, security)) not in shared:
+            shared[change] = PlannedPackage(name=name, old_version=old, version=new, security=security)
+        found.setdefault(key, []).append(shared[change])
         seen[key] = max(at, seen.get(key, 0))
     return found, seen

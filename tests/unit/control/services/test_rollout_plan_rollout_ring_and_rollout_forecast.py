@@ -10,6 +10,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.rollout import RolloutPlan
 from tests.fakes.simulated_fleet import SimulatedFleet, request
+from tests.unit.control.cost import cost_of
 from tests.unit.control.services.batch_site import PERSON
 from tests.unit.control.services.rollout_site import sim
 
@@ -68,3 +69,18 @@ def test_mistakes_are_refused_with_advice(sim: SimulatedFleet) -> None:
         with pytest.raises(ValidationFailed, match=advice):
             sim.start(**fields)
     assert sim.events() == []
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_plan_has_no_query_for_each_target_or_service(sim: SimulatedFleet) -> None:
+    sim.add_cluster("big", ["big1"], {f"app{number}": f"service-{number}" for number in range(80)})
+    wanted = request(policy={"mode": "apply", "protect": "prefer-snapshot"})
+    assert cost_of(sim.database, lambda tx: rollout.preview(tx, PERSON, wanted, sim.now)).queries < 80
+
+
+def test_members_of_many_services_are_found_in_other_clusters(sim: SimulatedFleet) -> None:
+    sim.add_cluster("near", ["near1"], {f"app{number}": f"service-{number}" for number in range(20)})
+    sim.add_cluster("far", ["far1"], {"twin": "prod;Service-1,Service-19"})
+    sim.report("twin", status="stopped")
+    targets = plan(sim, select={"clusters": ["near"]}).rings[0].targets
+    assert [target.name for target in targets if target.warning] == ["app1", "app19"]
