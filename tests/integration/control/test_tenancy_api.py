@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 from tests.fakes.release import archive
-from tests.integration.control import snapshots
+from tests.integration.control import resources, snapshots
 from tests.integration.control.conftest import (
     STRANGER,
     Agent,
@@ -30,6 +30,8 @@ from tests.integration.control.inventory import reading
 from tests.integration.control.listener import deliver, order
 from tests.integration.control.old_agent import enrol_old
 
+pytestmark = pytest.mark.timeout(600)
+
 SIGNED_IN = ("admin", "operator", "viewer", STRANGER)
 #: Never ends, and tells nothing before a subscription: it has its own test below.
 STREAM = "/api/realtime"
@@ -37,6 +39,12 @@ STREAM = "/api/realtime"
 EVENTS = "/api/proxmox/events/stream"
 #: Hold no team's things.
 OPEN = {"/health", "/health/ready", "/metrics", "/api/auth", "/api/auth/device", STREAM, EVENTS}
+#: Take no id: a chat's name is private to each person, so that any name is valid, and tools are the same for all.
+WITHOUT_ID = {"/api/events/{chat_id}", "/api/sessions/{session_id}", "/api/tools/{name}", "/api/tools/{name}/proposals"}
+#: Ids that are no secret, or numbers that any answer may contain.
+NOT_SECRET = {"key_id", "team_id", "reference_id", "option_id"}
+#: Finds the document of either team.
+SEARCH = {"q": "rack"}
 #: Parts of an address that are no ids.
 WORDS = {"collection": "patch_scripts", "name": "x.sh", "number": "1"}
 #: Which id stands for an order of any kind, by the first part of the address.
@@ -76,6 +84,21 @@ BODIES: dict[str, dict[str, Any]] = {
     "/api/agents/{agent_id}/team": {"json": {"team_id": "team-other"}},
     "/api/users/{user_id}/password": {"json": {"password": "another pass phrase"}},
     "/api/signing-keys/{key_id}/endorsements": {"json": {"key_id": "0" * 32, "signature": "A" * 86 + "=="}},
+    "/api/rollouts/{rollout_id}/approve": {"json": {"plan_hash": "0" * 64}},
+    "/api/drains/{order_id}/result": {"json": {"outcome": "ok"}},
+    "/api/windows/{window_id}": {"json": resources.WINDOW},
+    "/api/schedules/{schedule_id}": {"json": resources.SCHEDULE},
+    "/api/schedules/{schedule_id}/pause": {"json": {}},
+    "/api/schedules/{schedule_id}/run": {"json": {}},
+    "/api/agent-schedule/{order_id}/start": {"json": {"claim": "c", "started_at": PLAYED["started_at"]}},
+    "/api/corpus/{corpus_id}": {"json": {"name": "taken"}},
+    "/api/corpus/{corpus_id}/search": {"params": SEARCH},
+    "/api/corpus/{corpus_id}/documents": {"content": "# Note\n\nText.\n"},
+    "/api/references/{reference_id}": {"json": {"title": "taken"}},
+    "/api/notifications/{target}": {"json": {"enabled": False}},
+    "/api/supply-catalog/{option_id}": {"json": resources.OPTION},
+    "/api/threads/{thread_id}": {"json": {"title": "taken"}},
+    "/api/agent/{run_id}/approve": {"json": {"action_ids": ["a"], "decision": "approve"}},
 }
 
 
@@ -90,7 +113,7 @@ class Team:
 
     def secret_ids(self) -> set[str]:
         """Return what must not be seen outside; keys may not be there in every release."""
-        return {value for name, value in self.ids.items() if name not in {"key_id", "team_id"}}
+        return {value for name, value in self.ids.items() if name not in NOT_SECRET}
 
 
 @dataclass(frozen=True)
@@ -123,11 +146,15 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
         a = team(server, "team-default", "operator A", people["operator"], people["admin"], stack)
         b = team(server, "team-other", "operator B", people[STRANGER], people["admin"], stack)
         a.clients["viewer A"] = people["viewer"]
-        document = httpx.get(f"{server.url}/openapi.json", timeout=20).json()
+        url = stack.enter_context(resources.refusing_url())
+        for own, role in ((a, "operator"), (b, STRANGER)):
+            own.ids |= resources.make(server, own.team_id, people[role], people["admin"], url)
+        document = httpx.get(f"{server.url}/openapi.json", timeout=180).json()
         operations = [
             (method.upper(), path, "requestBody" in operation)
             for path, methods in document["paths"].items()
             for method, operation in methods.items()
+            if path not in WITHOUT_ID
         ]
         yield Plane(server, people["admin"], a, b, operations)
 
@@ -228,23 +255,25 @@ def address(path: str, ids: dict[str, str]) -> str:
         ids = {**ids, "token_id": ids["own_token_id"]}
     noun = path.removeprefix("/api/proxmox/").partition("/")[0]
     order = ids.get(ORDERS.get(path.split("/")[2], ""), "")
-    known = {**WORDS, **ids, "key": ids.get(noun, ""), "order_id": order}
+    known = resources.ids_for(path, {**WORDS, **ids, "key": ids.get(noun, ""), "order_id": order})
     missing = [name for name in re.findall(r"{(\w+)}", path) if not known.get(name)]
     assert not missing, f"tell this test an id for {missing} of {path}"
     return re.sub(r"{(\w+)}", lambda found: known[found.group(1)], path)
 
 
 def test_no_id_of_another_team_is_any_good(plane: Plane) -> None:
-    asked = 0
+    asked, wrong = 0, []
     for method, path, has_body in plane.operations:
         if "{" not in path:
             continue
         assert not has_body or path in BODIES, f"tell this test a good body for {method} {path}"
         for name, client, other in plane.crossings():
             answer = client.request(method, address(path, other.ids), **BODIES.get(path, {}))
-            assert answer.status_code in {403, 404}, (name, method, path, answer.status_code, answer.text)
+            if answer.status_code not in {403, 404}:
+                wrong.append(f"{name}: {method} {path}: {answer.status_code} {answer.text[:200]}")
             assert not other.secret_ids() & set(re.findall(r"[\w-]{12,}", only_text(answer, path, other))), (name, path)
             asked += 1
+    assert not wrong, "\n".join(wrong)
     assert asked > 150
 
 
@@ -262,7 +291,8 @@ def test_the_same_ids_are_good_for_their_own_team(plane: Plane) -> None:
         for method, path, _ in plane.operations:
             if method != "GET" or "{" not in path or NOTHING_THERE.search(path) or ENDLESS.search(path):
                 continue
-            answers = [client.get(address(path, own.ids)).status_code for client in own.clients.values()]
+            query = BODIES.get(path, {}).get("params")
+            answers = [client.get(address(path, own.ids), params=query).status_code for client in own.clients.values()]
             assert 200 in answers, (path, answers)
             assert own.agent.client.get(address(path, own.ids)).status_code in {200, 403}, path
 
@@ -273,7 +303,8 @@ def test_no_list_shows_what_is_another_teams(plane: Plane) -> None:
         if method != "GET" or "{" in path or path in OPEN:
             continue
         for name, client, other in plane.crossings():
-            for query in ({"limit": "500"}, {"limit": "500", "agent_id": other.agent.id}):
+            plain = SEARCH if path.endswith("/search") else {}  # some lists refuse a limit of 500
+            for query in (plain, {"limit": "500"}, {"limit": "500", "agent_id": other.agent.id}):
                 answer = client.get(path, params=query if path != "/api/audit/export" else None)
                 assert answer.status_code in {200, 403, 422}, (name, path, answer.text)
                 shown = [one for one in other.secret_ids() if one in answer.text.replace(str(answer.url), "")]
@@ -301,6 +332,13 @@ def test_no_body_names_what_is_another_teams(plane: Plane) -> None:
             ("/api/play-reports", {**PLAYED, "team_id": other.team_id}),
             ("/api/users", {"email": "x@y", "role": "viewer", "password": "a pass phrase", "team_id": other.team_id}),
             ("/api/agent", {**METRICS, "agent_id": theirs["agent_id"]}),
+            ("/api/windows", {**resources.WINDOW, "team_id": other.team_id}),
+            ("/api/schedules", {**resources.SCHEDULE, "name": "x", "team_id": other.team_id}),
+            ("/api/schedules", {**resources.SCHEDULE, "name": "x", "window": theirs["window_id"]}),
+            ("/api/rollouts", {"policy": resources.POLICY, "all": True, "team_id": other.team_id}),
+            ("/api/rollouts", {"policy": resources.POLICY, "all": True, "window": theirs["window_id"]}),
+            ("/api/maintenances", {"policy": resources.POLICY, "nodes": [theirs["node_agent_id"]]}),
+            ("/api/agent/message", {"message": "How is the fleet?", "thread_id": theirs["thread_id"]}),
         ):
             answer = client.post(path, json=body)
             assert answer.status_code in {403, 404}, (name, path, body, answer.status_code, answer.text)
