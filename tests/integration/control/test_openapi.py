@@ -6,14 +6,16 @@ from typing import Any
 
 import httpx
 import pytest
+import requests
 import schemathesis
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
+from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis.errors import Unsatisfiable
+from hypothesis.internal.conjecture import providers
+from hypothesis.internal.constants_ast import Constants
 from schemathesis import GenerationMode
-from schemathesis.checks import not_a_server_error
-from schemathesis.specs.openapi.checks import status_code_conformance
+from schemathesis.core.control import SkipTest
 
-from tests.integration.control import snapshots
+from tests.integration.control import resources, snapshots
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.integration.control.old_agent import enrol_old
 
@@ -21,13 +23,19 @@ from tests.integration.control.old_agent import enrol_old
 WATCHED = [f"/api/{noun}/stream" for noun in ("patches/{operation_id}", "patch-batches/{batch_id}")]
 WATCHED += [f"/api/{noun}/stream" for noun in ("reboots/{reboot_id}", "updates/{update_id}", "orders/{order_id}")]
 STREAMS = ["/api/realtime", "/api/proxmox/events/stream", "/api/playbook-runs/{run_id}/stream", *WATCHED]
+STREAMS += ["/api/events/{chat_id}"]
 #: These end the tokens with which the test goes on.
 LEFT_OUT = [*STREAMS, "/api/auth/logout", "/api/agents/{agent_id}/revoke"]
-#: Requests per address of a person and of an agent; more find no more, the minutes are better spent elsewhere.
-EXAMPLES = {"person": 25, "agent": 12, "nobody": 25}
-#: Requests of nobody to an address that asks for a token: each ends at the gate.
-AT_THE_GATE = 3
-CHECKS = [not_a_server_error, status_code_conformance]
+#: Generated requests per operation. Generating costs more than sending, so that all principals send the same ones.
+EXAMPLES = {GenerationMode.POSITIVE: 10, GenerationMode.NEGATIVE: 6}
+#: Requests to an operation that has refused the principal every time.
+AT_THE_GATE = 4
+#: Here the person is an admin, since an operator would be refused.
+FOR_ADMINS = ("/api/notifications", "/api/settings", "/api/llm-cache")
+#: Seconds for an answer on a busy machine; the first request for the document loads every router.
+TIMEOUT = 180
+
+pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.fixture(scope="module")
@@ -41,18 +49,35 @@ def fuzzed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     assert "unexpected error" not in said
 
 
+@pytest.fixture(scope="module")
+def document(fuzzed: Server) -> dict[str, Any]:
+    """The OpenAPI document."""
+    found: dict[str, Any] = httpx.get(f"{fuzzed.url}/openapi.json", timeout=TIMEOUT).raise_for_status().json()
+    return found
+
+
+@pytest.fixture
+def fixed_constants(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Keep Hypothesis from drawing the literals of imported modules, which vary with the selection of tests."""
+    monkeypatch.setattr(providers, "_get_local_constants", Constants)
+    providers.CONSTANTS_CACHE.cache.clear()
+    yield
+    providers.CONSTANTS_CACHE.cache.clear()
+
+
 @dataclass(frozen=True)
 class Known:
-    """Tokens of each kind of principal, and ids of things that are there."""
+    """Tokens of each kind of principal, ids of things that are there, and the only URL that the server is given."""
 
     tokens: dict[str, str]
     ids: dict[str, str]
+    url: str
 
 
 @pytest.fixture(scope="module")
-def known(fuzzed: Server) -> Known:
+def known(fuzzed: Server) -> Iterator[Known]:
     """Fill the store with one thing of each kind."""
-    with sign_in(fuzzed, "operator") as operator:
+    with sign_in(fuzzed, "operator") as operator, sign_in(fuzzed, "admin") as admin, resources.refusing_url() as url:
         agent = enrol_by(fuzzed, operator, "fuzzed", platform="debian", platform_family="debian")
         agent.client.close()
         order = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "dry-run"}).json()
@@ -69,43 +94,102 @@ def known(fuzzed: Server) -> Known:
         old.client.close()
         ids |= snapshots.make(fuzzed, "team-default", agent.id)
         ids["reboot_id"] = operator.post("/api/reboots", json={"agent_id": old.id}).json()["id"]
-        return Known(tokens, ids)
+        ids |= resources.make(fuzzed, "team-default", operator, admin, url)
+        yield Known({**tokens, "admin": admin.headers["Authorization"]}, ids, url)
 
 
-@pytest.mark.timeout(900)
 @pytest.mark.rows("G0-ER-01")
-@pytest.mark.parametrize("who", ["person", "agent", "nobody"])
-def test_whatever_is_sent_is_answered_as_documented(fuzzed: Server, known: Known, who: str) -> None:
-    schema = schemathesis.openapi.from_url(f"{fuzzed.url}/openapi.json").exclude(path=LEFT_OUT)
-    headers = {"Authorization": known.tokens[who]} if who in known.tokens else {}
+@pytest.mark.usefixtures("fixed_constants")
+def test_whatever_is_sent_is_answered_as_documented(
+    fuzzed: Server, document: dict[str, Any], request: pytest.FixtureRequest
+) -> None:
+    schema = schemathesis.openapi.from_dict(document).exclude(path=LEFT_OUT)
     operations = [found.ok() for found in schema.get_all_operations()]
-    assert len(operations) > 20
-    for operation in operations:
-        gated = who == "nobody" and operation.definition.raw.get("security")
-        fuzz(operation, headers, known.ids, AT_THE_GATE if gated else EXAMPLES[who])
+    assert len(operations) > 250
+    # Deletions come last, parts before the whole, so that the other operations find the resources.
+    operations.sort(key=lambda one: (1, -len(one.path)) if one.method.lower() == "delete" else (0, 0))
+    generated = [[case for mode in EXAMPLES for case in generate(operation, mode)] for operation in operations]
+    known: Known = request.getfixturevalue("known")  # only now, since its tokens expire
+    failures: list[str] = []
+    for operation, cases in zip(operations, generated, strict=True):
+        assert cases, operation.label
+        for index, case in enumerate(cases):
+            prepare(case, known, real=index % 2 == 0)
+    with requests.Session() as session:
+        session.trust_env = False
+        for who in ("person", "agent", "nobody"):
+            for cases in generated:
+                token = known.tokens.get("admin" if who == "person" and cases[0].path.startswith(FOR_ADMINS) else who)
+                failures += [f"{who}: {failure}" for failure in send(session, fuzzed, cases, token)]
+    assert not failures, "\n".join(failures)
+    for who, token in known.tokens.items():
+        answer = httpx.get(f"{fuzzed.url}/api/agents", headers={"Authorization": token}, timeout=TIMEOUT)
+        assert answer.status_code != 401, f"the token of the {who} ended during the test"
 
 
-def fuzz(operation: Any, headers: dict[str, str], ids: dict[str, str], examples: int) -> None:
-    """Send good and bad requests; every other one names things that are there."""
+def generate(operation: Any, mode: GenerationMode) -> list[Any]:
+    """Return valid or invalid requests, the same in every run."""
+    cases: list[Any] = []
 
-    @settings(max_examples=examples, database=None, suppress_health_check=list(HealthCheck))
-    @given(
-        case=operation.as_strategy(GenerationMode.POSITIVE) | operation.as_strategy(GenerationMode.NEGATIVE),
-        real=st.booleans(),
+    @settings(
+        max_examples=EXAMPLES[mode], derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck)
     )
-    def send(case: Any, real: bool) -> None:
-        if real:
-            case.path_parameters = {name: ids.get(name, value) for name, value in case.path_parameters.items()}
-            if isinstance(case.body, dict) and "agent_id" in case.body:
-                case.body["agent_id"] = ids["agent_id"]
-            case.headers.pop("Authorization", None)
-        case.call_and_validate(headers=headers, checks=CHECKS, timeout=20)
+    @given(case=operation.as_strategy(mode))
+    def collect(case: Any) -> None:
+        cases.append(case)
 
-    send()
+    try:
+        collect()
+    except (Unsatisfiable, SkipTest):
+        if mode is GenerationMode.POSITIVE:  # an operation may well have no invalid request
+            raise
+    return cases
 
 
-def test_every_operation_has_a_summary_and_documents_its_refusals(fuzzed: Server) -> None:
-    document = httpx.get(f"{fuzzed.url}/openapi.json").json()
+def prepare(case: Any, known: Known, *, real: bool) -> None:
+    """Pin the URLs of a request; with ``real`` it also names things that are there."""
+    case.body = pinned(case.body, known.url)
+    if real:
+        ids = resources.ids_for(case.path, known.ids)
+        if case.path.startswith("/api/tools/"):
+            ids = {"name": "fleet_health"}
+        case.path_parameters = {name: ids.get(name, value) for name, value in case.path_parameters.items()}
+        if isinstance(case.body, dict) and "agent_id" in case.body:
+            case.body["agent_id"] = known.ids["agent_id"]
+        case.headers.pop("Authorization", None)
+
+
+def pinned(value: Any, url: str, name: str = "") -> Any:
+    """Replace the text of each URL field: the server fetches calendars and posts to notification targets."""
+    if isinstance(value, dict):
+        return {key: pinned(item, url, str(key)) for key, item in value.items()}
+    if isinstance(value, list):
+        return [pinned(item, url, name) for item in value]
+    return url if value and isinstance(value, str) and name.endswith(("url", "urls", "uri")) else value
+
+
+def send(session: requests.Session, server: Server, cases: list[Any], token: str | None) -> list[str]:
+    """Send the requests of one operation, and describe one for each wrong status."""
+    wrong: dict[int, str] = {}
+    seen: set[int] = set()
+    headers = {"Authorization": token} if token else {}
+    for count, case in enumerate(cases, 1):
+        sent = f"{case.operation.label} {case.path_parameters!a} {case.query!a} {case.body!a}"
+        session.cookies.clear()
+        try:
+            answer = case.call(base_url=server.url, session=session, headers=headers, timeout=TIMEOUT)
+        except requests.RequestException as error:
+            return [*wrong.values(), f"{error!a} for {sent}"]
+        status, definition = answer.status_code, case.operation.definition.raw
+        if status >= 500 or str(status) not in definition["responses"]:
+            wrong.setdefault(status, f"{status} {answer.content[:200]!a} for {sent}")
+        seen.add(status)
+        if count >= AT_THE_GATE and seen <= {401, 403} and definition.get("security") == [{"bearer": []}]:
+            break
+    return list(wrong.values())
+
+
+def test_every_operation_has_a_summary_and_documents_its_refusals(document: dict[str, Any]) -> None:
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             assert operation["description"], (method, path)
