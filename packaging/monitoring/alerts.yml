@@ -1,5 +1,6 @@
 # Alert rules for /api/rollouts/metrics, scraped as the job nanny-ops-rollouts. All control planes of a database report
 # the same values, so each rule drops the label instance.
+---
 groups:
   - name: nanny-ops
     rules:

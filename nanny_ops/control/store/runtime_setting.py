@@ -15,8 +15,8 @@ def read(tx: Tx) -> dict[str, str]:
 def put(tx: Tx, name: str, value: str) -> None:
     """Store a value."""
     statement = upsert(runtime_settings, tx.connection.dialect.name)
-    upsert = statement.on_conflict_do_update(index_elements=["name"], set_={"value": value})
-    tx.connection.execute(upsert.values(name=name, value=value))
+    statement = statement.on_conflict_do_update(index_elements=["name"], set_={"value": value})
+    tx.connection.execute(statement.values(name=name, value=value))
 
 
 def remove(tx: Tx, name: str) -> None:

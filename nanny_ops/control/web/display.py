@@ -8,7 +8,8 @@ from nanny_ops.protocol.clock import from_micros, parse_stamp
 from nanny_ops.protocol.operation import Outcome
 
 _WORDS = {
-    "ok": "ok nothing_to_do completed done succeeded online quorate healthy active available up_to_date supported approved",
+    "ok": "ok nothing_to_do completed done succeeded online quorate healthy active available up_to_date "
+    "supported approved",
     "busy": "pending delivered running in_progress open checking ordered queued waiting",
     "warn": "partial blocked expired stale paused ending rolled_back forbidden",
     "bad": "failed offline no_quorum halted unreachable",
