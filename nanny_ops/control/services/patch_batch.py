@@ -16,9 +16,6 @@ from nanny_ops.control.services.request_key import RequestKey
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import patch_batch as store
-from nanny_ops.control.store import policy as policies
-from nanny_ops.control.store import selection as targets_
-from nanny_ops.control.store import upkeep
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.patch_batch import Batch
@@ -73,7 +70,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
             f"select: {len(chosen.targets)} targets fit, and a batch may have {MOST}; narrow it down.", field="select"
         )
     batch_id = f"batch-{uuid.uuid4()}"
-    _read_ahead(tx, team_id, chosen.targets)
+    selection.read_ahead(tx, team_id, chosen.targets)
     orders, refused = _orders(tx, person, request.order, chosen.targets, batch_id, now, picked or {})
     batch = Batch(
         id=batch_id,
@@ -213,18 +210,6 @@ def _orders(
             at = made.created_at + len(placed)
             placed.append((target, replace(made, batch_id=batch_id, request=named, created_at=at)))
     return placed, refused
-
-
-def _read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
-    """Look up with a few queries what the orders of all targets ask for."""
-    scopes: dict[str, list[int]] = {}
-    for target in targets:
-        if target.guest is not None:
-            scopes.setdefault(target.guest.scope, []).append(target.guest.vmid)
-    for scope, vmids in scopes.items():
-        targets_.read_guests_ahead(tx, scope, vmids)
-    upkeep.read_ahead(tx, [team_id], {target.place for target in targets})
-    policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 
 
 def preview(planned: Plan) -> PatchBatch:
