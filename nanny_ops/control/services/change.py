@@ -52,6 +52,7 @@ KINDS: dict[str, str] = {
     "reboot.ended": "a reboot has ended; outcome, target, agent and id",
     "update.ended": "the update of an agent has ended; outcome, agent and id",
     "prune.ended": "a removal of snapshots has ended; outcome, target, agent and id",
+    "drain.ended": "a step of a node's maintenance has ended; outcome, agent and id",
     "investigation.ended": "an investigation has ended; outcome, agent and id",
     "window.created": "a window was created",
     "window.changed": "a window was changed; the fields",

@@ -15,7 +15,7 @@ QUIET = frozenset({"survey"})
 
 def emit(tx: Tx, operation: Operation, now: datetime) -> None:
     """Emit the event of an order's end; a late result with another outcome emits a second one."""
-    if operation.created_by in QUIET or not operation.agent_id or operation.kind == "drain":
+    if operation.created_by in QUIET or not operation.agent_id:
         return
     agent = tx.found(("agent", operation.agent_id), lambda: agents.find(tx, operation.agent_id))
     if agent is None:
