@@ -54,6 +54,8 @@ class Plan:
     bake_seconds: int = 0
     hooks: list[HookScript] = field(default_factory=list)
     probes: list[Probe] = field(default_factory=list)
+    #: Run the probes in a dry run too, if none of them can change anything.
+    dry_run_probes: bool = False
     #: Our own snapshots of this guest that stay after a job that ended well: how many, and for how many hours at most.
     keep_snapshots: int = 1
     keep_snapshot_hours: int = 72

@@ -180,6 +180,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         bake_seconds=0 if dry else record.bake_seconds,
         hooks=[] if dry else [await _hook(hook, record, scripts, target) for hook in record.hooks],
         probes=[probe for probe in record.probes if not dry or (record.dry_run_probes and probe.kind in STATELESS)],
+        dry_run_probes=record.dry_run_probes,
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
     )

@@ -100,9 +100,8 @@ class Workflow:
         context.journal.note(ready=True)
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
             self._step(hook.step_name(number), partial(hook.run, context, number))
-        if context.plan.probes and (
-            not context.job.dry_run or {item.kind for item in context.plan.probes} <= STATELESS
-        ):
+        in_dry_run = context.plan.dry_run_probes and {item.kind for item in context.plan.probes} <= STATELESS
+        if context.plan.probes and (in_dry_run or not context.job.dry_run):
             self._step("baseline", lambda: probe.baseline(context))
 
     def _step(self, name: str, work: Callable[[], str]) -> None:

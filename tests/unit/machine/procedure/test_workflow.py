@@ -200,6 +200,11 @@ def test_a_dry_run_protects_nothing_and_looks_at_nothing(tmp_path: Path) -> None
     assert report.probes == []
 
 
+def test_a_dry_run_probes_where_its_plan_asks_for_it(tmp_path: Path) -> None:
+    _, report = go(Play(tmp_path, replace(SNAPSHOT, dry_run_probes=True), GuestNode(), dry_run=True))
+    assert [(probe.name, probe.healthy) for probe in report.probes] == [("unit app.service", True)]
+
+
 NOT_BEGUN, UNTOUCHED = "The order was cancelled. The script was not started.", "Nothing was changed."
 AGAIN = "The guest is stopped again, as before."
 CANCELLED, DONE = Outcome.CANCELLED, "The order was cancelled. The script: 1 package."
