@@ -75,6 +75,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
 }
 NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for name, held in group.items()}
+#: Groups of which the help lists only the names, so that it fits a screen.
+BRIEF = frozenset({"Access", "Server"})
 #: Names that earlier releases had.
 ALIASES = {"exception": "hold", "upkeep": "pending"}
 INSTALL, SHOW = "--install-completion", "--show-completion"
@@ -122,6 +124,9 @@ class Nouns(NounGroup):
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
         for title, group in GROUPS.items():
+            if title in BRIEF:
+                formatter.write(f"{title + ':':<10}{', '.join(group)}\n")
+                continue
             for heading, (name, (_, about)) in zip([f"{title}:", *[""] * len(group)], group.items(), strict=False):
                 formatter.write(f"{heading:<10}{name:<18}{about}\n")
         formatter.write_paragraph()

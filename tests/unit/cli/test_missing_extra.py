@@ -64,7 +64,8 @@ def run(without: str, program: str, *arguments: str) -> "subprocess.CompletedPro
 def test_the_help_lists_all_commands() -> None:
     done = run(CLI, "operator", "--help")
     assert done.returncode == 0, done.stderr
-    assert all(re.search(rf"^(\w+:)? +{noun} ", done.stdout, re.MULTILINE) for noun in NOUNS)
+    rows = re.findall(r"^(?:\w+:)? +([a-z][a-z-]*(?:, [a-z-]+)*)(?:  |$)", done.stdout, re.MULTILINE)
+    assert ", ".join(rows).split(", ") == list(NOUNS)
     assert len(done.stdout.splitlines()) <= 40, "it fits a screen"
 
 
