@@ -12,7 +12,7 @@ from tests.unit.collection.test_agent_role import evaluated
 SPECS = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/control_plane/meta/argument_specs.yml"
 #: Written by the role from variables of their own, fixed by the units, or no setting for a file.
 NOT_GIVEN = {"host", "port", "public_url", "tls_cert", "tls_key", "behind_proxy", "data_dir", "backup_dir"}
-NOT_GIVEN |= {"database_url", "secret_key", "llm_api_key"}
+NOT_GIVEN |= {"database_url", "secret_key", "llm_api_key", "oidc_client_secret"}
 #: What Ansible calls the types of settings; all others are texts.
 TYPES = {"number": "int", "true or false": "bool", "path": "path"}
 

@@ -196,6 +196,39 @@ argument_specs:
           llm_on_failure:
             description: "If no model answers, complete with the partial result of the rules, or fail."
             type: str
+          rate_limit_requests:
+            description: "Requests per minute and user to the chat and operator APIs."
+            type: int
+          max_message_length:
+            description: "Maximum number of characters of a message."
+            type: int
+          max_thread_messages:
+            description: "Maximum number of messages in a thread."
+            type: int
+          answer_timeout_seconds:
+            description: "Seconds that a request waits for the assistant's answer; the run continues."
+            type: int
+          max_websockets_per_user:
+            description: "Open WebSockets of a user; one more closes the oldest."
+            type: int
+          environment:
+            description: "With development, local clients can sign in without a password."
+            type: str
+          authorized_javascript_origins:
+            description: "Origins of other sites whose pages may call the API, separated by commas."
+            type: str
+          oidc_issuer:
+            description: "Issuer URL of the OpenID Connect provider."
+            type: str
+          oidc_client_id:
+            description: "Client ID at that provider; if empty, single sign-on is off."
+            type: str
+          oidc_trust_email:
+            description: "Accept e-mail addresses that the provider does not mark as verified."
+            type: bool
+          oidc_signup_domains:
+            description: "E-mail domains, separated by commas, whose users become viewers at their first sign-in."
+            type: str
           llm_timeout_seconds:
             description: "Time limit of one request to a model in seconds."
             type: int
