@@ -14,6 +14,7 @@ def test_leaves_need_nothing_else(tmp_path: Path) -> None:
     async def go() -> None:
         context = make_context(FakeControlPlane(), FakeMachineClient(tmp_path))
         assert {one(context).kind for one in OPERATIONS} == {
+            "drain",
             "patch",
             "investigation",
             "prune",

@@ -45,7 +45,7 @@ def test_every_file_of_the_folders_is_packed() -> None:
     files = [path for folder in PLACES for path in (PACKAGING / folder).iterdir()]
     assert [path for path in files if path.suffix not in UNITS] == []
     names = {path.name for path in PACKAGING.iterdir() if path.is_dir()}
-    others = {"debian", "wheelhouse", "control", "execution-environment"}
+    others = {"debian", "wheelhouse", "control", "execution-environment", "monitoring"}
     assert names - set(PLACES) == others, "a folder that no package installs"
     assert set(FOLDERS) == set(PLACES), "the wheelhouse carries the same"
 

@@ -55,7 +55,7 @@ async def test_a_hot_endpoint_is_called_directly_and_its_refusals_are_rendered(t
         ("/openapi.json", 200),
         ("/api/agents", 401),
         ("/nothing", 404),
-        ("/api/auth/login", 405),  # has no GET
+        ("/api/auth/token", 405),  # has no GET
         ("/api/realtime", 405),  # a stream of agents
         ("/api/patches/x/script", 405),  # fetching it begins an agent's order
     ],

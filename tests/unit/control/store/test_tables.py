@@ -12,8 +12,14 @@ def test_everything_but_people_and_tokens_belongs_to_a_team() -> None:
         "release_signatures",
         "release_pieces",
         "signing_key_endorsements",
+        "corpus_chunks",
+        "corpus_documents",
+        "notification_deliveries",
+        "notification_failures",
+        "schedule_runs",
+        "window_calendars",
     }  # by what they are of
-    assert without == {"teams", "users", "revoked_tokens", "audit_head", *of_keys}
+    assert without == {"teams", "users", "revoked_tokens", "audit_head", "identities", "runtime_settings", *of_keys}
 
 
 def test_every_table_has_a_key() -> None:
