@@ -33,7 +33,7 @@ async def change_settings(visit: AsVisit) -> Response:
 @router.post("/settings/cache")
 async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
     """Switch the model cache on or off."""
-    await llm_cache.toggle_cache(enabled, visit.who, visit.control)
+    await llm_cache.toggle_cache(llm_cache.CacheToggle(enabled=enabled), visit.who, visit.control)
     return visit.back(f"Model cache switched {'on' if enabled else 'off'}.")
 
 
