@@ -177,6 +177,8 @@ def _guarded(tick: Callable[[], Awaitable[None]]) -> Callable[[], Awaitable[None
     async def run() -> None:
         try:
             await tick()
+        except asyncio.CancelledError:
+            return  # at shutdown; APScheduler would log it as a failure, with a traceback
         except NannyError as error:
             log.warning("tick failed", reason=error.message)
 
