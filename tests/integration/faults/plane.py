@@ -18,7 +18,6 @@ from starlette.middleware import Middleware
 from starlette.types import ASGIApp, Message, Scope
 
 from nanny_ops.control import scheduler
-from nanny_ops.control.api import DIRECT
 from nanny_ops.control.api.middleware import Gate
 from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import Streams
@@ -192,7 +191,8 @@ def _around(state: State) -> ASGIApp:
     """Return the app on this state; its routes, which hold nothing, are built once for all plays."""
     app = _routes()
     app.state.control = state
-    app.user_middleware, app.middleware_stack = [Middleware(Gate, state=state, direct=DIRECT)], None
+    gate = Middleware(Gate, state=state, direct=app.state.routers.direct, load=app.state.routers.load)
+    app.user_middleware, app.middleware_stack = [gate], None
     return app
 
 
