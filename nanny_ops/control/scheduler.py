@@ -1,6 +1,7 @@
 """The ticker: expiries and retention. What is due is decided by services; APScheduler only knocks."""
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -61,6 +62,7 @@ class Ticker:
 def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOScheduler:
     """Return the scheduler, not yet started; ``sweeps`` run as often as the one for expired orders."""
     scheduler = AsyncIOScheduler(job_defaults={"coalesce": True, "max_instances": 1, "misfire_grace_time": None})
+    logging.getLogger("apscheduler.executors.default").addFilter(_is_not_cancellation)
     first = now() + timedelta(seconds=1)
     scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
@@ -173,12 +175,15 @@ async def _roll_up_hour(ticker: Ticker, progress: Progress, now: datetime) -> No
     await ticker.database.write(lambda tx: usage.advance(tx, progress, until))
 
 
+def _is_not_cancellation(record: logging.LogRecord) -> bool:
+    """Filter the traceback that APScheduler logs for each tick that its own shutdown cancels."""
+    return not (record.exc_info and record.exc_info[0] is asyncio.CancelledError)
+
+
 def _guarded(tick: Callable[[], Awaitable[None]]) -> Callable[[], Awaitable[None]]:
     async def run() -> None:
         try:
             await tick()
-        except asyncio.CancelledError:
-            return  # at shutdown; APScheduler would log it as a failure, with a traceback
         except NannyError as error:
             log.warning("tick failed", reason=error.message)
 
