@@ -62,7 +62,6 @@ class Server:
 
     _threads: ThreadPoolExecutor = field(default_factory=lambda: ThreadPoolExecutor(THREADS, "lab-api"), repr=False)
     _servers: list[asyncio.Server] = field(default_factory=list)
-    _open: set[asyncio.Task[None]] = field(default_factory=set)
     _running: "tuple[asyncio.AbstractEventLoop, threading.Thread] | None" = None
     _closing: bool = False
 
@@ -104,18 +103,18 @@ class Server:
         self._closing = True
         for server in self._servers:
             server.close()
-        for task in list(self._open):
-            task.cancel()
-        await asyncio.gather(*self._open, return_exceptions=True)
+        # All tasks of this loop, since a connection in its handshake belongs to one of asyncio's.
+        while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.sleep(0)  # a task that is cancelled before its start closes nothing
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
         await asyncio.sleep(0)  # let the transports' own callbacks run before the loop ends
 
     async def _serve(self, listener: _Listener, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = asyncio.current_task()
-        assert task is not None
         if self._closing:  # its handshake ended while the others were closed
             writer.transport.abort()
             return
-        self._open.add(task)
         try:
             await self._converse(listener.answer, reader, writer)
         except (OSError, h11.RemoteProtocolError, TimeoutError):
@@ -123,11 +122,15 @@ class Server:
         except asyncio.CancelledError:
             writer.transport.abort()  # the lab closes; asyncio's own callback cannot bear a cancelled connection
         finally:
-            self._open.discard(task)
-            writer.close()
-            with suppress(OSError, TimeoutError):
-                async with asyncio.timeout(1):
-                    await writer.wait_closed()
+            connection = writer.transport
+            if not connection.is_closing():  # closed twice, a TLS transport cannot be aborted
+                writer.close()
+            try:
+                with suppress(OSError, TimeoutError):
+                    async with asyncio.timeout(1):
+                        await writer.wait_closed()
+            except asyncio.CancelledError:
+                connection.abort()
 
     async def _converse(self, answer: Answer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connection = h11.Connection(h11.SERVER)

@@ -106,3 +106,18 @@ def test_closing_ends_open_connections(tmp_path: Path) -> None:
     with pytest.raises((OSError, http.client.HTTPException)):
         ask(connection, "GET", "/echo")
     connection.close()
+
+
+def test_closing_drops_a_connection_in_its_handshake(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    authority.write()
+    server = Server()
+    server.start()
+    port = server.listen(answer, authority.issue("pve1")[0])
+    trust = ssl.create_default_context(cafile=str(authority.file))
+    with socket.create_connection(("127.0.0.1", port), timeout=10) as silent:
+        later = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trust)
+        assert ask(later, "GET", "/echo").read() == b"{}"  # so the silent one has been accepted
+        later.close()
+        server.close()
+        assert silent.recv(1) == b""
