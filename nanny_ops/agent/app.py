@@ -1,4 +1,4 @@
-"""The daemon: wiring, one session per identity, and a quiet end."""
+"""The daemon: wiring, one session per identity, and graceful shutdown."""
 
 import asyncio
 import logging
@@ -46,28 +46,28 @@ from nanny_ops.machine.verbs import DescribeHost, HostFacts, LearnKeys, ProxmoxA
 from nanny_ops.protocol.clock import now as utc_now
 
 log = logging.getLogger(__name__)
-#: Seconds between two looks at the token file while a person is waited for.
+#: Seconds between checks of the token file while waiting for a new identity.
 WATCH = 5.0
 DAY = 86_400
-#: Seconds after which a silent loop counts as stuck: longer than its longest wait, with every retry.
+#: Seconds without a heartbeat after which a loop counts as stuck; exceeds its longest wait including retries.
 STUCK = 900.0
-#: How often within its time the watchdog is fed.
+#: Watchdog notifications per watchdog interval.
 FEEDS = 4
 #: The API of the node the agent runs on.
 LOCAL_PVE = "https://127.0.0.1:8006"
-#: Why nothing is read of Proxmox VE.
+#: Reasons why Proxmox VE is not read.
 UNREADABLE = (
     f"There is no API token. Write it into {CREDENTIAL_STORE}/nanny-agent.pve-token, or name its file by "
     "NANNY_AGENT_PVE_TOKEN_FILE, and restart the agent."
 )
 NO_NODE = "This machine is no node of Proxmox VE, and no other is named by NANNY_AGENT_PVE_URL with a token."
-#: Spreads waits over a fleet; nothing secret depends on it.
+#: Jitter for waits across a fleet; not used for secrets.
 _spread = random.Random()  # noqa: S311
 
 
 @dataclass(frozen=True, kw_only=True)
 class Dependencies:
-    """What the daemon takes from outside: replaced as a whole in tests."""
+    """External dependencies of the daemon; tests replace them."""
 
     machine: MachineClient
     now: Callable[[], datetime] = utc_now
@@ -76,7 +76,7 @@ class Dependencies:
     transport: Any = None
     schedule: Callable[[list[Tick]], Ticking] = Scheduler
     open_spool: Callable[..., Spool] = Spool
-    #: Says a word of :mod:`nanny_ops.machine.readiness` to systemd, which wants to hear one every so many seconds.
+    #: Sends a state of :mod:`nanny_ops.machine.readiness` to systemd, which expects one every so many seconds.
     notify: Callable[[str], object] = lambda _word: False
     watchdog: float = 0.0
     pulse: Pulse = field(default_factory=Pulse)
@@ -84,7 +84,7 @@ class Dependencies:
 
 
 def make_client(settings: Settings, dependencies: Dependencies) -> ApiClient:
-    """Return a client for the control plane that carries no identity yet. Raises SettingsError."""
+    """Return an unauthenticated client for the control plane. Raises SettingsError."""
     try:
         context = make_context(settings.ca_file, settings.pin_sha256) if settings.url.startswith("https:") else None
     except OSError as error:  # an SSLError is one, too
@@ -101,7 +101,7 @@ def make_client(settings: Settings, dependencies: Dependencies) -> ApiClient:
 
 
 def anonymous(client: ApiClient) -> Callable[[object], Awaitable[Answer]]:
-    """Return how to ask the control plane for an identity."""
+    """Return a function that sends unauthenticated enrollment requests."""
 
     async def post(body: object) -> Answer:
         return await client.request("POST", AUTH_PATH, body=body, auth=False)
@@ -110,7 +110,7 @@ def anonymous(client: ApiClient) -> Callable[[object], Awaitable[Answer]]:
 
 
 def make_trust(settings: Settings, dependencies: Dependencies, client: ApiClient, rules: policy.Policy) -> Trust:
-    """Return what judges scripts: by the owner's file of keys, or by the pinned ones. Raises SettingsError."""
+    """Return the script verifier, which uses the owner's key file or the pinned keys. Raises SettingsError."""
     helper = HelperSocket(Path(settings.helper_socket)) if settings.helper_socket else None
     return Trust(
         client=client,
@@ -124,7 +124,7 @@ def make_trust(settings: Settings, dependencies: Dependencies, client: ApiClient
 
 
 def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None:
-    """Return how to reach Proxmox VE; on a node the node itself is the default, without a token nothing is read."""
+    """Return the connection settings for Proxmox VE; a node defaults to itself, and a token is required."""
     url = settings.pve_url or (LOCAL_PVE if facts.proxmox else "")
     if not settings.pve_token or not url:
         if facts.proxmox:
@@ -141,7 +141,7 @@ def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None
 
 
 def _open_proxmox_to_jobs(settings: Settings, facts: HostFacts) -> None:
-    """Write down how jobs reach Proxmox VE where this process begins them; a helper does so by its own settings."""
+    """Store the Proxmox VE credentials for jobs that this process starts; the helper uses its own settings."""
     if settings.helper_socket:
         return
     found = proxmox_access(settings, facts) if settings.pve_token else None
@@ -152,7 +152,7 @@ def _open_proxmox_to_jobs(settings: Settings, facts: HostFacts) -> None:
 
 
 async def _start_left_guests(settings: Settings) -> None:
-    """Have guests started that an order has left stopped; a helper does so with its own orders."""
+    """Start guests that an order left stopped; the helper does this for its own orders."""
     if settings.helper_socket:
         return
     folder = pending_start.folder_of(settings.state_dir / job_store.FOLDER)
@@ -161,9 +161,9 @@ async def _start_left_guests(settings: Settings) -> None:
 
 
 async def serve(settings: Settings, dependencies: Dependencies, stop: asyncio.Event) -> None:
-    """Be the agent until ``stop`` is set. Raises NotRegistered, AlreadyRunning, SettingsError.
+    """Run the agent until ``stop`` is set. Raises NotRegistered, AlreadyRunning, SettingsError.
 
-    A state directory that cannot be used, as on a disk that turned read-only, is waited for.
+    Waits while the state directory is unusable, for example on a read-only disk.
     """
     attempt = 0
     while not stop.is_set():
@@ -218,7 +218,7 @@ async def _one_identity(
 
 
 def make_static(settings: Settings, dependencies: Dependencies) -> StaticToken:
-    """Return the static token that the settings give. Raises SettingsError."""
+    """Return the configured static token. Raises SettingsError."""
     return StaticToken(
         lambda: static_token(settings),
         lambda token: static_tokens.ask(make_client(settings, dependencies), token),
@@ -228,7 +228,7 @@ def make_static(settings: Settings, dependencies: Dependencies) -> StaticToken:
 
 
 async def _introduced(static: StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> bool:
-    """Ask for whom a static token speaks until there is an answer; False when stopped. Raises IdentityRefused."""
+    """Look up the agent of a static token, retrying until answered; return False if stopped. Raises IdentityRefused."""
     attempt = 0
     while not stop.is_set():
         try:
@@ -246,7 +246,7 @@ async def _introduced(static: StaticToken, dependencies: Dependencies, stop: asy
 
 
 async def _another_identity(refused: Tokens | StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> None:
-    """Wait without a word until a person has given this machine another identity, perhaps under the same name."""
+    """Wait, without sending requests, until this machine gets a new identity, possibly under the same name."""
     mark = refused.mark
     while not stop.is_set():
         await first_of(stop.wait(), dependencies.sleep(WATCH))
@@ -257,7 +257,7 @@ async def _another_identity(refused: Tokens | StaticToken, dependencies: Depende
 
 
 class _Session:
-    """Everything that lives as long as one identity is good."""
+    """The components that run while one identity is valid."""
 
     def __init__(
         self, settings: Settings, dependencies: Dependencies, kept: Spool, facts: HostFacts, static: StaticToken | None
@@ -357,7 +357,7 @@ class _Session:
             log.warning("event=not_pruned reason=%r", error.message)
 
     async def run(self, stop: asyncio.Event) -> bool:
-        """Work until stopped; True when the control plane refused the identity for good."""
+        """Run until stopped; return True if the control plane permanently refused the identity."""
         loops = [asyncio.create_task(part.run()) for part in (self._link, self._sender, self._policy)]
         trial = asyncio.create_task(self._trial(), name="trial")
         try:

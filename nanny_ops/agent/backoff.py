@@ -1,20 +1,20 @@
-"""How long to wait before trying again: doubling, capped, with jitter."""
+"""Retry delays: exponential, capped, with jitter."""
 
 from collections.abc import Callable, Mapping
 
 from nanny_ops.protocol.clock import seconds_to_wait
 
 Random = Callable[[], float]
-#: Seconds: the first and the longest wait of a request, and of the stream.
+#: Initial and maximum delay in seconds, for requests and for the stream.
 REQUEST_FIRST, REQUEST_CAP = 1.0, 32.0
 STREAM_FIRST, STREAM_CAP = 5.0, 60.0
-#: How often a request is tried in all.
+#: Total attempts per request.
 TRIES = 5
-#: Part of a wait by which it may be longer or shorter, so that a fleet does not return in step.
+#: Jitter as a fraction of the delay, so that agents do not all retry at the same time.
 JITTER = 0.2
-#: Seconds of Retry-After that are honoured, at most.
+#: Longest Retry-After that is honoured, in seconds.
 RETRY_AFTER_CAP = 300.0
-#: Answers after which the same request may succeed.
+#: Retryable HTTP statuses.
 RETRYABLE = frozenset({408, 425, 429})
 
 
@@ -25,11 +25,11 @@ def delay(attempt: int, random: Random, *, first: float = REQUEST_FIRST, cap: fl
 
 
 def is_retryable(status: int) -> bool:
-    """Return whether an HTTP status may pass by waiting."""
+    """Return whether a request that got this HTTP status may succeed later."""
     return status in RETRYABLE or status >= 500
 
 
 def retry_after(headers: Mapping[str, str]) -> float | None:
-    """Return the seconds that an answer's Retry-After asks to wait, within the cap; None where it asks for none."""
+    """Return a response's Retry-After in seconds, capped; None if it has none."""
     seconds = seconds_to_wait(headers.get("retry-after"), headers.get("date"))
     return None if seconds is None else min(seconds, RETRY_AFTER_CAP)

@@ -1,4 +1,4 @@
-"""How the agent speaks HTTP to its control plane."""
+"""The agent's HTTP client for the control plane."""
 
 import asyncio
 import contextlib
@@ -21,11 +21,11 @@ from nanny_ops.protocol.realtime import SILENCE
 log = logging.getLogger(__name__)
 Sleep = Callable[[float], Awaitable[None]]
 T = TypeVar("T")
-#: Bytes of an answer that are read, at most.
+#: Maximum size of a response in bytes.
 ANSWER_CAP = 8 * 1024 * 1024
-#: Seconds for one try: to connect, and between two pieces of an answer or a request.
+#: Connect, read and write timeouts of one attempt, in seconds.
 CONNECT, PIECE = 10.0, 30.0
-#: Seconds one try may take from end to end; an upload of 32 MiB over a slow line fits.
+#: Total timeout of one attempt in seconds; enough to upload 32 MiB over a slow link.
 TRY_DEADLINE = 300.0
 
 
@@ -47,19 +47,19 @@ class Part:
     content: bytes | Path
     type: str
     filename: str = ""
-    #: Bytes that are sent of a file, at most; 0 means all.
+    #: Maximum number of bytes to send from a file; 0 means all.
     cap: int = 0
 
 
 @dataclass(frozen=True)
 class Answer:
-    """A successful answer."""
+    """A successful response."""
 
     status: int
     body: bytes
 
     def read(self, kind: type[T]) -> T:
-        """Decode the JSON body. Raises Rejected when it is not what the protocol says."""
+        """Decode the JSON body. Raises Rejected if it does not match the protocol."""
         try:
             return msgspec.json.decode(self.body, type=kind)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
@@ -69,7 +69,8 @@ class Answer:
 class ApiClient:
     """Requests with bearer token, one refresh after 401, and bounded retries.
 
-    Once the control plane has refused the agent's identity for good, ``refused`` is set and nothing is sent any more.
+    Once the control plane has refused the agent's identity permanently, ``refused`` is set and nothing is sent any
+    more.
     """
 
     def __init__(
@@ -82,11 +83,11 @@ class ApiClient:
         random: backoff.Random,
         agent: str = "nanny-agent",
     ) -> None:
-        """Take the control plane's address and how to wait; ``transport`` replaces the network in tests."""
+        """Create a client for the control plane's URL; ``transport`` replaces the network in tests."""
         self.url = url.rstrip("/")
         self.tokens: TokenSource | None = None
         self.refused = asyncio.Event()
-        #: Set by the first good answer that carried this agent's identity.
+        #: Set by the first successful authenticated request.
         self.heard = asyncio.Event()
         self._sleep, self._random = sleep, random
         loopback = is_loopback(urlsplit(self.url).hostname or "")
@@ -105,7 +106,7 @@ class ApiClient:
         await self._http.aclose()
 
     def resolve(self, address: str) -> str:
-        """Return the full address of something on this control plane. Raises ForeignHost."""
+        """Return the absolute URL of a resource on this control plane. Raises ForeignHost."""
         if any(sign <= " " or sign in "\\\x7f" for sign in address):
             raise ForeignHost(f"The address {address!r} is malformed.")
         try:
@@ -129,10 +130,11 @@ class ApiClient:
         tries: int = backoff.TRIES,
         waits: bool = True,
     ) -> Answer:
-        """Send one request and return its 2xx answer.
+        """Send one request and return its 2xx response.
 
-        ``body`` is sent as JSON, ``parts`` as multipart. A 429 is waited out here, unless ``waits`` is false. Raises
-        Unreachable after the last try, Rejected for any other answer, AgentRevoked, RateLimited with ``retry_after``.
+        ``body`` is sent as JSON, ``parts`` as multipart. Waits and retries after a 429 unless ``waits`` is false.
+        Raises Unreachable after the last attempt, Rejected for any other status, AgentRevoked, RateLimited with
+        ``retry_after``.
         """
         url, failure = self.resolve(path), Unreachable()
         content = None if body is None else msgspec.json.encode(body)
@@ -163,7 +165,10 @@ class ApiClient:
 
     @contextlib.asynccontextmanager
     async def stream(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[AsyncIterator[bytes]]:
-        """Open an endless answer and hand over its bytes; silence of 45 s ends it. Raises Unreachable, Rejected."""
+        """Open a streaming response and yield its bytes; times out after 45 s without data.
+
+        Raises Unreachable, Rejected.
+        """
         try:
             async with self._open(path, headers) as response:
                 if response.status_code != 200:
@@ -174,9 +179,9 @@ class ApiClient:
 
     @contextlib.asynccontextmanager
     async def download(self, path: str, begin: int) -> AsyncIterator[tuple[int, AsyncIterator[bytes]]]:
-        """Open a large answer from a byte on; hand over its status, 200 or 206, and its bytes.
+        """Open a download at a byte offset; yield its status (200 or 206) and its bytes.
 
-        Silence of 45 s ends it. Raises Unreachable, Rejected, ForeignHost.
+        Times out after 45 s without data. Raises Unreachable, Rejected, ForeignHost.
         """
         headers = {"Accept": "application/x-tar", **({"Range": f"bytes={begin}-"} if begin else {})}
         try:
@@ -275,7 +280,7 @@ def _say(error: BaseException) -> str:
 
 
 class _Head:
-    """The beginning of an open file, for an upload that must stay small."""
+    """The first bytes of an open file, for an upload with a size limit."""
 
     def __init__(self, file: Any, cap: int) -> None:
         self._file, self._left = file, cap

@@ -1,4 +1,4 @@
-"""What every operation and every collector is given to work with."""
+"""The context passed to every operation and collector."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
@@ -24,11 +24,11 @@ class Context:
     sleep: Callable[[float], Awaitable[None]]
     policy: Policy
     trust: Trust
-    #: Where the policy is written; empty where nothing is.
+    #: Path of the policy file; empty if there is none.
     policy_file: str = ""
-    #: None where no Proxmox VE is to be read.
+    #: None if Proxmox VE is not read.
     proxmox: ProxmoxAccess | None = None
-    #: Called after each reading of Proxmox VE with what could not be read and why; empty where all was read.
+    #: Called after each reading of Proxmox VE with what could not be read and why; empty if all was read.
     proxmox_read: Callable[..., object] = lambda _reason, **_partial: None
     process: ProcessInfo = field(default_factory=ProcessInfo)
     #: The scripts of the signed schedule by ID.

@@ -1,6 +1,6 @@
-"""Fetch a large file over a bad line: it goes on where it broke off, and ends when nothing comes any more.
+"""Resumable download of a large file over an unreliable link.
 
-There is no limit on the whole time, only on progress: so many bytes in each minute, or so many tries without any.
+There is no total timeout. Instead, it requires a minimum of bytes per minute and limits attempts without progress.
 """
 
 import hashlib
@@ -19,18 +19,18 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.release import ARCHIVE_CAP
 
 log = logging.getLogger(__name__)
-#: Bytes that a line must bring in each window, and each try: 12 MB then take seven hours at most.
+#: Minimum bytes per window and per attempt: 12 MB then take at most seven hours.
 LEAST, WINDOW = 32 * 1024, timedelta(seconds=60)
-#: Tries in a row that bring less before it is given up.
+#: Consecutive attempts below that minimum before giving up.
 TRIES = 8
-#: The status of an answer to a range that begins where the file has ended.
+#: HTTP status for a range that starts at the end of the file.
 NOTHING_THERE = 416
-#: Bytes that stay free on the disk.
+#: Bytes of disk space to leave free.
 RESERVE = 32 * 2**20
 
 
 class Download:
-    """Fetches one file of a known size and checksum; a part of it is kept over restarts."""
+    """Downloads one file of known size and checksum; a partial file survives restarts."""
 
     def __init__(
         self,
@@ -41,11 +41,11 @@ class Download:
         random: backoff.Random = lambda: 0.5,
         free: Callable[[Path], int] = lambda folder: shutil.disk_usage(folder).free,
     ) -> None:
-        """Take the way to the control plane, and time."""
+        """Store the client and the clock."""
         self._client, self._now, self._sleep, self._random, self._free = client, now, sleep, random, free
 
     async def fetch(self, url: str, target: Path, size: int, sha256: str) -> None:
-        """Bring the file to ``target``. Raises Refused with the outcome's word, AgentRevoked."""
+        """Download the file to ``target``. Raises Refused with an outcome, AgentRevoked."""
         if not 0 < size <= ARCHIVE_CAP:
             raise Refused(Outcome.REFUSED, f"An archive of {size} bytes is not fetched.")
         have, problem, empty, retry_after = _size(target), "", 0, 0.0
@@ -75,7 +75,7 @@ class Download:
         _check(target, sha256)
 
     def _hopeless(self, error: Rejected | ForeignHost) -> str:
-        """Return why this try failed. Raises Refused where another would not mend it."""
+        """Return why this attempt failed. Raises Refused if a retry would not help."""
         status = error.details.get("status")
         if isinstance(status, int) and backoff.is_retryable(status):
             return error.message
@@ -110,7 +110,7 @@ def _size(target: Path) -> int:
 
 
 def _shorter(target: Path, have: int, size: int) -> Refused:
-    """Return the refusal of an archive that ends before its size, and keep nothing of it."""
+    """Delete an archive that is shorter than announced, and return the error."""
     target.unlink(missing_ok=True)
     sentence = f"The archive ends after {have} of the {size} bytes that were promised; it was not unpacked."
     return Refused(Outcome.CHECKSUM_MISMATCH, sentence)

@@ -1,4 +1,4 @@
-"""How the agent becomes known: the device flow, the token file, and the refresh of tokens."""
+"""Agent enrollment: the device flow, the token file, and token refresh."""
 
 import asyncio
 import fcntl
@@ -46,19 +46,19 @@ log = logging.getLogger(__name__)
 PATH = "/api/auth"
 #: Seconds added to the interval when the control plane asks to slow down (RFC 8628, section 3.5).
 SLOWER = 5
-#: Seconds before its expiry at which an access token is renewed unasked.
+#: An access token is renewed this many seconds before it expires.
 AHEAD = timedelta(seconds=60)
-#: The control plane's own words for a refresh token that is no good any more. A 400 or 401 without one of them comes
-#: from something in between, and says nothing about the agent's identity.
+#: Error codes of the control plane for an invalid refresh token. A 400 or 401 without one of them comes from a proxy
+#: and says nothing about the agent's identity.
 FINAL = frozenset({ExpiredToken.code, InvalidGrant.code, TokenInvalid.code, Unauthorized.code})
-#: Bytes of a token file, at most.
+#: Maximum size of a token file in bytes.
 FILE_CAP = 64 * 1024
 Clock = Callable[[], datetime]
 T = TypeVar("T")
 
 
 class Decodable(Protocol):
-    """An answer whose JSON body can be read as a record."""
+    """A response whose JSON body can be decoded as a record."""
 
     def read(self, kind: type[T]) -> T:
         """Decode the body."""
@@ -70,7 +70,7 @@ Learn = Callable[[TokenAnswer], Awaitable[None]]
 
 
 async def unheeded(answer: TokenAnswer) -> None:
-    """Learn nothing from an answer."""
+    """Ignore a response."""
     del answer
 
 
@@ -78,7 +78,7 @@ class TokenStore:
     """The file ``token.json``: mode 0600, replaced atomically, on disk before it is used."""
 
     def __init__(self, path: Path) -> None:
-        """Name the file; nothing is read yet."""
+        """Store the path without reading the file."""
         self.path = path
 
     def load(self) -> TokenFile:
@@ -100,7 +100,7 @@ class TokenStore:
         return found
 
     def save(self, tokens: TokenFile) -> None:
-        """Replace the file. Raises SpoolError where the disk does not take it."""
+        """Replace the file. Raises SpoolError if it cannot be written."""
         directory = self.path.parent
         content = msgspec.json.format(msgspec.json.encode(asdict(tokens)), indent=2) + b"\n"
         with self._writing():
@@ -111,7 +111,7 @@ class TokenStore:
     def renew(self, tokens: TokenFile) -> None:
         """Replace the file if it still holds the same agent's tokens. Raises IdentityRefused, SpoolError.
 
-        A person may register this machine anew, or remove its identity, while a refresh is under way; both stay.
+        If the machine is registered again or its identity removed during a refresh, that change is kept.
         """
         content = msgspec.json.format(msgspec.json.encode(asdict(tokens)), indent=2) + b"\n"
         with self._writing(), _alone(self.path.parent):
@@ -122,7 +122,7 @@ class TokenStore:
         atomic_file.replace(path, content)
 
     def same(self, agent_id: str) -> TokenFile | None:
-        """Return what is stored, None if it is damaged. Raises IdentityRefused if it is not this agent's."""
+        """Return the stored tokens, or None if damaged. Raises IdentityRefused if they are another agent's."""
         try:
             stored = self.load()
         except NotRegistered:
@@ -134,7 +134,7 @@ class TokenStore:
         return stored
 
     def rehearse(self) -> None:
-        """Find out whether the file could be written, without writing it. Raises SpoolError."""
+        """Check that the file could be written, without writing it. Raises SpoolError."""
         with self._writing():
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             with tempfile.NamedTemporaryFile(prefix=".token-", dir=self.path.parent) as file:
@@ -163,7 +163,7 @@ class TokenStore:
 
 @contextmanager
 def _alone(directory: Path) -> Iterator[None]:
-    """Hold the lock on the token file's directory, which needs no file of its own; held for one write each time."""
+    """Lock the token file's directory for one write; no lock file is needed."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         fcntl.flock(handle, fcntl.LOCK_EX)
@@ -177,7 +177,7 @@ def _broken(path: Path, error: Exception) -> TokenFileBroken:
 
 
 def to_file(answer: TokenAnswer, now: datetime) -> TokenFile:
-    """Turn the control plane's answer into what is stored."""
+    """Convert a token response to the stored form."""
     return TokenFile(
         access_token=answer.access_token,
         refresh_token=answer.refresh_token,
@@ -188,7 +188,7 @@ def to_file(answer: TokenAnswer, now: datetime) -> TokenFile:
 
 
 class Tokens:
-    """The agent's tokens in use; many may ask at once, one refresh is made."""
+    """The agent's current tokens; concurrent callers share one refresh."""
 
     def __init__(self, store: TokenStore, post: Post, clock: Clock, learn: Learn = unheeded) -> None:
         """Read the token file. Raises NotRegistered, TokenFileBroken."""
@@ -198,16 +198,16 @@ class Tokens:
 
     @property
     def agent_id(self) -> str:
-        """Return who this agent is."""
+        """Return the agent's ID."""
         return self._current.agent_id
 
     @property
     def mark(self) -> tuple[str, str]:
-        """Return what changes when a person gives this machine another identity: the id and the refresh token."""
+        """Return the values that change with a new identity: the ID and the refresh token."""
         return self._current.agent_id, self._current.refresh_token
 
     def peek(self) -> tuple[str, str] | None:
-        """Return the mark of what is stored now; None where nothing can be read."""
+        """Return the mark of the stored identity, or None if it cannot be read."""
         try:
             found = self._store.load()
         except (NotRegistered, TokenFileBroken):
@@ -233,10 +233,10 @@ class Tokens:
         return self._current.access_token
 
     def _keep(self, fresh: TokenFile) -> TokenFile:
-        """Store new tokens, or go on without: a full disk must not silence the agent.
+        """Store new tokens, ignoring failure: a full disk must not stop the agent from reporting.
 
-        The refresh token on disk then stays the one in use. It is the last but one, which the control plane answers
-        with the same successor as long as nobody has used that.
+        The previous refresh token then stays on disk and in use. The control plane answers it with the same successor
+        as long as that successor is unused.
         """
         try:
             self._store.renew(fresh)
@@ -246,7 +246,7 @@ class Tokens:
         return fresh
 
     def _adopt(self) -> None:
-        """Take what another process has stored since; what only this one has, because the disk was full, stays."""
+        """Adopt tokens that another process has stored; keep those held only in memory because the disk was full."""
         stored = self._store.same(self._current.agent_id)
         if stored is not None and stored.refresh_token != self._current.refresh_token:
             self._current = stored
@@ -276,7 +276,7 @@ async def enrol_with_token(post: Post, claim: RegisterWithToken, clock: Clock, l
 
 
 class DeviceFlow:
-    """Asks for a code, shows it to a person, and polls until the person has decided (RFC 8628)."""
+    """Requests a code, shows it, and polls until a user has approved or denied it (RFC 8628)."""
 
     def __init__(
         self,
@@ -287,7 +287,7 @@ class DeviceFlow:
         sleep: Callable[[float], Awaitable[None]],
         learn: Learn = unheeded,
     ) -> None:
-        """Take how to ask, how to show, how to wait, and who hears the answer."""
+        """Store the callbacks that send requests, show the code, sleep, and receive the token response."""
         self._post, self._notify, self._clock, self._sleep, self._learn = post, notify, clock, sleep, learn
 
     async def enrol(self, claims: DeviceAuthStart, register: Callable[[str], Register]) -> TokenFile:

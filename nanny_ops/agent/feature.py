@@ -1,4 +1,4 @@
-"""What this agent can do, reported with every reading of its host; an order that needs more is not given to it."""
+"""The agent's features, reported with every host reading; it gets no order that needs other features."""
 
 from typing import get_args
 
@@ -14,7 +14,7 @@ from nanny_ops.protocol.feature import (
 )
 from nanny_ops.protocol.operation import Kind
 
-#: Every kind of order, and more. Whoever makes the agent able to do more adds its word from protocol/feature.py here.
+#: All kinds of orders plus other features. Add each new feature from protocol/feature.py here.
 ANNOUNCED: tuple[str, ...] = (
     *get_args(Kind),
     SCRIPT_OPTIONS,

@@ -1,4 +1,4 @@
-"""Waiting for whichever comes first."""
+"""Wait for the first of several tasks."""
 
 import asyncio
 from collections.abc import Awaitable, Sequence
@@ -6,7 +6,7 @@ from typing import Any
 
 
 async def first_of(*waits: Awaitable[object]) -> None:
-    """Wait for the first to end, let go of the others, and raise what it raised."""
+    """Wait for the first task to end, cancel the others, and propagate its exception."""
     tasks = [asyncio.ensure_future(wait) for wait in waits]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

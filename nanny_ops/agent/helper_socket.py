@@ -1,4 +1,4 @@
-"""The way to the privileged helper: a connection for each verb, which is asked again when the connection breaks."""
+"""Client of the privileged helper: one connection per verb, retried if the connection breaks."""
 
 import asyncio
 import logging
@@ -24,18 +24,18 @@ from nanny_ops.machine.verbs import (
 )
 
 log = logging.getLogger(__name__)
-#: Seconds for one verb: a helper may have to be started, and checks signatures and starts a supervisor.
+#: Timeout of one verb in seconds: the helper may have to start, verify signatures and start a supervisor.
 DEADLINE = 120.0
 #: Seconds to install a release.
 LONG = 1800.0
-#: How often a verb is asked, and between which seconds is waited.
+#: Attempts per verb, and the minimum and maximum delay in seconds.
 TRIES, FIRST, CAP = 4, 0.5, 4.0
-#: Spreads waits; nothing secret depends on it.
+#: Jitter for delays; not used for secrets.
 _spread = random.Random()  # noqa: S311
 
 
 class HelperSocket:
-    """Asks the helper that listens on one unix socket."""
+    """Sends verbs to the helper on a unix socket."""
 
     def __init__(
         self,
@@ -46,7 +46,7 @@ class HelperSocket:
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         random: Callable[[], float] = _spread.random,
     ) -> None:
-        """Name the socket; nothing is opened yet."""
+        """Store the socket path without connecting."""
         self._path, self._deadline, self._sleep, self._random = path, deadline, sleep, random
         self._tries = tries
 
@@ -66,7 +66,7 @@ class HelperSocket:
     async def do(self, verb: HelperVerb) -> HelperAnswer: ...
 
     async def do(self, verb: HelperVerb | UpdateVerb) -> HelperAnswer | UpdateState:
-        """Have one verb carried out. Raises VerbRefused, HelperAway, MachineError."""
+        """Execute one verb in the helper. Raises VerbRefused, HelperAway, MachineError."""
         frame, wanted = write_verb(verb), ANSWER_TO[type(verb)]
         seconds = self._deadline + (verb.seconds if isinstance(verb, RunStep) else 0)
         for attempt in range(self._tries):

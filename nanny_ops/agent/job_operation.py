@@ -17,9 +17,9 @@ from nanny_ops.protocol.operation import Kind, Outcome, parse_vmid
 log = logging.getLogger(__name__)
 #: Seconds between two requests for a job's state.
 POLL = 1.0
-#: Seconds beyond a job's own time limit after which the agent no longer trusts its supervisor.
+#: Seconds past a job's time limit after which the agent assumes that its supervisor has failed.
 GRACE = 900
-#: Requests after which a job that has not begun is given up, to be started again.
+#: Polls after which a job that has not started is abandoned, to be started again.
 PATIENCE = 30
 LOST = "The job was interrupted, for example by a restart of the machine; it was not run again."
 NOTHING_LEFT = "The job was started, and nothing on this machine shows how it ended."
@@ -33,14 +33,14 @@ class JobOperation(ABC, Generic[R]):
 
     kind: ClassVar[Kind]
     acknowledged: ClassVar[bool] = True
-    #: The record of such an order, and where its result is sent.
+    #: The order's record type, and the path to which its result is sent.
     record: type[R]
     result_path: ClassVar[str]
-    #: Whether another machine of the same name may still be at work on what was begun and has left nothing here.
+    #: Whether another machine with the same identity may still be running a started order that left no trace here.
     may_run_elsewhere: ClassVar[bool] = False
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to work."""
+        """Store the context."""
         self._client, self._machine, self._policy = context.client, context.machine, context.policy
         self._now, self._sleep = context.now, context.sleep
 
@@ -53,7 +53,7 @@ class JobOperation(ABC, Generic[R]):
         """Return the body that reports the result of an order."""
 
     def amend(self, job: Job, order: Order) -> Job:
-        """Return the job by what the control plane has changed in the order while it was asked to begin."""
+        """Return the job with the changes that the control plane made to the order when granting the start."""
         del order
         return job
 
@@ -63,18 +63,18 @@ class JobOperation(ABC, Generic[R]):
         return 0
 
     def check_policy(self, order: Order) -> None:
-        """Refuse what the owner does not allow, or not now. Raises Refused."""
+        """Check that the owner's policy allows the order now. Raises Refused."""
         forbidden = self._policy.refuses_operation(self.kind, self.target(order))
         if forbidden := forbidden or self._policy.mistimed(self._now(), dry_run=False):
             raise Refused(Outcome.REFUSED, forbidden)
 
     def target(self, order: Order) -> str:
-        """Return the target; two orders never run on one target at a time. Raises Refused."""
+        """Return the target; only one order runs on a target at a time. Raises Refused."""
         vmid = vmid_of(order)
         return HOST if vmid is None else str(vmid)
 
     async def carry_out(self, order: Order, session: OrderSession) -> Finding:
-        """Run the job once, or find it again after a restart.
+        """Run the job once, or reattach to it after a restart.
 
         Raises Refused, Withdrawn, Deferred, Unreachable, MachineError.
         """
@@ -100,7 +100,7 @@ class JobOperation(ABC, Generic[R]):
         await self._client.request("POST", path, body=self.result(order, finding))
 
     async def tidy(self, order_id: str) -> None:
-        """Remove what the job left behind. Raises MachineError."""
+        """Remove the job's files. Raises MachineError."""
         await self._machine.do(DeleteJob(job_id=order_id))
 
     async def _start(self, job: Job) -> JobState:
@@ -133,7 +133,7 @@ class JobOperation(ABC, Generic[R]):
 
 
 def vmid_of(order: Order) -> int | None:
-    """Return the guest that an order is about, None for the host. Raises Refused where it names two."""
+    """Return the order's guest, or None for the host. Raises Refused if it names two."""
     lxc_id, vmid, target = (str(order.record.get(name) or "") for name in ("lxc_id", "vmid", "target"))
     try:
         by_lxc, by_vmid = parse_vmid(lxc_id), parse_vmid(vmid)
@@ -147,12 +147,12 @@ def vmid_of(order: Order) -> int | None:
 
 
 def guest_of(order: Order) -> Literal["lxc", "qemu"]:
-    """Return what kind of guest an order is about."""
+    """Return the type of the order's guest."""
     return "qemu" if str(order.record.get("target", "")).startswith("qemu:") else "lxc"
 
 
 def outcome_of(error: MachineError) -> Outcome:
-    """Return the outcome of a job that was not begun; a refusal names its own."""
+    """Return the outcome of a job that did not start; a refusal has its own outcome."""
     if isinstance(error, VerbRefused):
         outcome = error.details.get("outcome")
         return Outcome(outcome) if outcome in set(Outcome) else Outcome.REFUSED

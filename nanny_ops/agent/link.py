@@ -1,4 +1,4 @@
-"""The one connection: events in by a stream that is always opened again, and a question for what was missed."""
+"""The link to the control plane: an event stream that reconnects, and polling for missed orders."""
 
 import asyncio
 import contextlib
@@ -29,13 +29,13 @@ from nanny_ops.protocol.sse import Event, Reader
 
 log = logging.getLogger(__name__)
 PATH = "/api/realtime"
-#: Ids that fit into a header; with any other one the question for open orders finds what was missed.
+#: Event IDs that are valid in a header; after any other, polling for open orders finds what was missed.
 _SENDABLE = re.compile(r"[!-~]{1,256}")
 Submit = Callable[[str, str, dict[str, Any]], None]
 
 
 class Link:
-    """Listens for orders and hands them on; an event counts as seen once it was handed on."""
+    """Receives orders and passes them on; only then does an event count as seen."""
 
     def __init__(
         self,
@@ -50,10 +50,10 @@ class Link:
         subscribed: Callable[[str], None] = lambda _reason: None,
         asked: Callable[[About], None] = lambda _about: None,
     ) -> None:
-        """Take where orders go; ``caught_up`` is called after each answered question for open orders.
+        """Store the receiver of orders; ``caught_up`` is called after each successful poll for open orders.
 
-        ``alive`` is called with each piece that comes and each new try, ``subscribed`` with the reason why events do
-        not come, and with an empty one as soon as they do, ``asked`` with what the control plane wants reported.
+        ``alive`` is called for each chunk and each reconnect. ``subscribed`` gets the reason why no events arrive, or
+        an empty string once they do. ``asked`` gets what the control plane wants reported.
         """
         self._client, self._submit, self._agent_id = client, submit, agent_id
         self._sleep, self._random, self._caught_up, self._alive = sleep, random, caught_up, alive
@@ -81,7 +81,7 @@ class Link:
             await self._sleep(wait)
 
     async def pull(self) -> None:
-        """Ask for open orders; a failure is left for the next time."""
+        """Poll for open orders; a failure is ignored until the next poll."""
         path = f"/api/agent/{quote(self._agent_id, safe='')}/operations?state=open"
         try:
             found = (await self._client.request("GET", path)).read(OpenOperations)
@@ -124,7 +124,10 @@ class Link:
                 self._first_wait = min(max(reader.retry_ms / 1000, 1.0), backoff.STREAM_CAP)
 
     async def _greeting(self, events: AsyncIterator[Event]) -> Connected:
-        """Wait for the event that says how to subscribe. Raises Unreachable, and Rejected where others come instead."""
+        """Wait for the connect event, needed to subscribe.
+
+        Raises Unreachable, or Rejected if other events come first.
+        """
         strange = ""
         try:
             async with asyncio.timeout(SILENCE):
@@ -147,7 +150,7 @@ class Link:
         return reason
 
     async def _subscribe(self, greeting: Connected) -> None:
-        """Subscribe to all channels that the control plane knows: an older one refuses those that came later."""
+        """Subscribe to all channels that the control plane knows; an older one refuses newer channels."""
         for channels in (CHANNELS, RELEASED_CHANNELS):
             try:
                 await self._bind(greeting, channels)

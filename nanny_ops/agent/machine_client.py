@@ -1,4 +1,4 @@
-"""The agent's only way to touch the machine: verbs in, answers out."""
+"""The agent's only access to the machine: it sends verbs and receives their results."""
 
 import asyncio
 import contextlib
@@ -32,18 +32,18 @@ from nanny_ops.machine.verbs import (
 )
 from nanny_ops.protocol.diagnosis import StepResults
 
-#: Where a job stands that was begun, and has not been forgotten.
+#: States of a job that was started and not yet deleted.
 _BEGUN = frozenset({JobPhase.RUNNING, JobPhase.DONE, JobPhase.LOST})
-#: Seconds one verb may take; reading a large cluster is the longest.
+#: Timeout of one verb in seconds; reading a large cluster takes longest.
 DEADLINE = 240.0
 #: Seconds to install a release, and for its self-test.
 LONG = 1800.0
-#: Verbs about jobs carried out at once; of each kind of reading there is one.
+#: Maximum concurrent job verbs; each kind of reading is limited to one.
 THREADS = 4
 
 
 class MachineClient(Protocol):
-    """Carries out verbs, wherever that happens."""
+    """Executes verbs, in this process or in the helper."""
 
     @overload
     async def do(self, verb: DescribeHost) -> HostFacts: ...
@@ -73,14 +73,14 @@ class MachineClient(Protocol):
     async def do(self, verb: TryUpdate) -> UpdateTried: ...
 
     async def do(self, verb: Verb | UpdateVerb | TryUpdate) -> Any:
-        """Carry out one verb. Raises MachineError."""
+        """Execute one verb. Raises MachineError."""
 
 
 class InProcess:
-    """Carries out verbs in threads of this process."""
+    """Executes verbs in threads of this process."""
 
     def __init__(self, perform: Callable[..., Any], *, jobs_dir: Path, deadline: float = DEADLINE) -> None:
-        """Take the machine's ``perform(verb, *, jobs_dir)`` and where jobs live."""
+        """Store the machine's ``perform(verb, *, jobs_dir)`` and the jobs directory."""
         self._perform = partial(perform, jobs_dir=jobs_dir)
         self._deadline = deadline
         self._room = threading.Semaphore(THREADS)
@@ -88,10 +88,10 @@ class InProcess:
         self._closed = False
 
     async def do(self, verb: Any) -> Any:
-        """Carry out one verb. Raises MachineError, also when the deadline passes.
+        """Execute one verb. Raises MachineError, also on timeout.
 
-        A thread that hangs, as on a dead disk, cannot be ended. It is a daemon thread, so that the process still can
-        end, and while it hangs no second one begins the same reading.
+        A hung thread, for example on a dead disk, cannot be killed. It is a daemon thread, so the process can still
+        exit, and no second thread starts the same reading meanwhile.
         """
         name, permit = type(verb).__name__, self._reading.get(type(verb))
         if permit is not None and not permit.acquire(blocking=False):
@@ -106,7 +106,7 @@ class InProcess:
             raise MachineError(f"{name} took longer than {self._deadline:.0f} s.") from error
 
     def close(self) -> None:
-        """Begin no further verb; one that is under way is left alone."""
+        """Accept no more verbs; running ones continue."""
         self._closed = True
 
     def _work(self, verb: Any, permit: Any, wait: bool, future: asyncio.Future[Any]) -> None:
@@ -136,24 +136,27 @@ def _settle(future: asyncio.Future[Any], answer: Any, error: Exception | None) -
 
 
 class Split:
-    """Hands of a daemon that is not root: what needs root is for the helper, all else is done in this process.
+    """Client for an unprivileged daemon: verbs that need root go to the helper, the rest run in this process.
 
-    A job that was begun in this process before there was a helper is seen to its end here: the helper does not know it.
+    A job started in this process before the helper was installed is also finished here: the helper does not know it.
     """
 
     def __init__(self, here: InProcess, helper: Callable[[Any], Awaitable[Any]]) -> None:
-        """Take the two ways."""
+        """Store both clients."""
         self._here, self._helper = here, helper
 
     async def do(self, verb: Any) -> Any:
-        """Carry out one verb where it belongs. Raises MachineError."""
+        """Execute one verb locally or in the helper. Raises MachineError."""
         if not isinstance(verb, HelperVerb | UpdateVerb):
             return await self._here.do(verb)
         earlier = await self._earlier(verb) if isinstance(verb, JobVerb) else None
         return await self._helper(verb) if earlier is None else earlier
 
     async def _earlier(self, verb: JobVerb) -> JobState | None:
-        """Do a verb on a job that was begun in this process; None where there is none, or it has not begun."""
+        """Execute a verb on a job started in this process.
+
+        Return None if there is no such job or it has not started.
+        """
         get = GetJob(job_id=verb.job_id)
         try:
             state: JobState = await self._here.do(get)
@@ -168,5 +171,5 @@ class Split:
         return begun
 
     def close(self) -> None:
-        """Begin no further verb in this process."""
+        """Accept no more verbs in this process."""
         self._here.close()

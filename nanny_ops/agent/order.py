@@ -1,4 +1,4 @@
-"""An order as the agent holds it, and what it came to."""
+"""An order and its result, as the agent stores them."""
 
 import asyncio
 from contextlib import AbstractAsyncContextManager
@@ -20,18 +20,18 @@ OFFLINE_SINCE = "offline_since"
 
 
 class State(StrEnum):
-    """How far an order has come on this machine."""
+    """The state of an order on this machine."""
 
     RECEIVED = "received"
-    #: The control plane knows that it is here and still wants it.
+    #: Acknowledged to the control plane, which still wants it run.
     ACKED = "acked"
-    #: About to begin: its job may or may not be there.
+    #: About to start: its job may or may not exist.
     BEGINNING = "beginning"
-    #: Its job was begun; it is never begun again.
+    #: Its job was started; it is never started again.
     STARTED = "started"
     FINISHED = "finished"
     DELIVERED = "delivered"
-    #: The control plane refused the result for good; the reason is kept.
+    #: The control plane refused the result permanently; the reason is kept.
     UNDELIVERABLE = "undeliverable"
     #: Cancelled, expired or withdrawn before it began.
     DROPPED = "dropped"
@@ -42,7 +42,7 @@ ENDED = frozenset({State.DELIVERED, State.UNDELIVERABLE, State.DROPPED})
 
 @dataclass(frozen=True, kw_only=True)
 class Finding:
-    """What an order came to; ``duration`` in milliseconds, ``started_at`` as on the wire."""
+    """The result of an order; ``duration`` in milliseconds, ``started_at`` in wire format."""
 
     outcome: Outcome
     reason: str = ""
@@ -55,25 +55,25 @@ class Finding:
     stderr_path: str = ""
     stdout_truncated: bool = False
     stderr_truncated: bool = False
-    #: Marks of a target that was to reboot; see :mod:`nanny_ops.machine.boot_marker`.
+    #: Boot markers of a reboot's target; see :mod:`nanny_ops.machine.boot_marker`.
     before: str = ""
     after: str = ""
     report: PatchReport | None = None
-    #: It is unknown whether the job is over: another machine of the same name may run it.
+    #: The job may still be running on another machine with the same identity.
     may_run: bool = False
-    #: What has become of snapshots that were to be removed.
+    #: Results for the snapshots that were to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None
 
     @property
     def success(self) -> bool:
-        """Return whether the order did what it was meant to do."""
+        """Return whether the order succeeded."""
         return self.outcome in GOOD
 
 
 @dataclass(frozen=True, kw_only=True)
 class Order:
-    """One order: the record as it arrived, and how far it has come."""
+    """An order: the record as received, and its state."""
 
     id: str
     kind: Kind
@@ -81,7 +81,7 @@ class Order:
     state: State = State.RECEIVED
     finding: Finding | None = None
     reason: str = ""
-    #: What this machine made up before it asked to begin, and the fencing token that it got for it; 0 means none.
+    #: The claim generated before requesting the start, and the fencing token received for it; 0 means none.
     claim: str = ""
     lease: int = 0
 
@@ -90,7 +90,7 @@ class Refused(Exception):
     """The order will not be carried out; the outcome says why."""
 
     def __init__(self, outcome: Outcome, reason: str, *, may_run: bool = False) -> None:
-        """Take what will be reported, and whether the job may go on elsewhere."""
+        """Store the outcome to report, and whether the job may still be running elsewhere."""
         self.finding = Finding(outcome=outcome, reason=reason, may_run=may_run)
         super().__init__(reason)
 
@@ -100,37 +100,37 @@ class Withdrawn(Exception):
 
 
 class Deferred(Exception):
-    """The order is wanted and must wait: another has its target, or its lease."""
+    """The order must wait: its target is busy, or its lease is held elsewhere."""
 
     def __init__(self, reason: str, seconds: float) -> None:
-        """Take why, and after how many seconds to ask again."""
+        """Store the reason and the seconds until the next attempt."""
         self.seconds = seconds
         super().__init__(reason)
 
 
 class OrderSession(Protocol):
-    """What an operation asks and reports while it carries out one order."""
+    """An operation's interface to the control plane and the spool while it runs one order."""
 
-    #: Set once a person has cancelled the order.
+    #: Set when a user cancels the order.
     cancelled: asyncio.Event
 
-    #: The order as it stands, with its claim and lease.
+    #: The current order, with its claim and lease.
     order: "Order"
 
     async def begin(self) -> None:
-        """Ask to begin now, under a claim that is written down first. Raises Withdrawn and Deferred."""
+        """Store a claim, then request permission to start. Raises Withdrawn and Deferred."""
 
     def adopt(self, claim: str) -> None:
-        """Go on under the claim that a job on this machine was begun with, though the spool knows of none."""
+        """Continue under the claim of an existing job on this machine that the spool has no record of."""
 
     def held(self) -> AbstractAsyncContextManager[None]:
-        """Keep the lease alive as long as the block runs; a cancel that is learned meanwhile sets ``cancelled``."""
+        """Renew the lease while the block runs; a cancellation received meanwhile sets ``cancelled``."""
 
     async def remark(self, sentence: str) -> None:
-        """Show people a remark while the order is carried out; an empty one removes it."""
+        """Show users a remark while the order runs; an empty one removes it."""
 
     def started(self) -> None:
-        """Write down that the order has begun and must never begin again."""
+        """Record that the order has started and must never start again."""
 
 
 def convert_record(order: Order, record: type[T]) -> T:
@@ -142,9 +142,9 @@ def convert_record(order: Order, record: type[T]) -> T:
 
 
 async def check_not_begun(order: Order, session: OrderSession, reason: str, *, may_run: bool = False) -> None:
-    """Refuse an order that was begun and of which nothing is left here: its outcome is unknown.
+    """Refuse an order that was started but left no trace here: its outcome is unknown.
 
-    ``may_run`` where it may go on elsewhere. Raises Refused, Withdrawn, Deferred.
+    ``may_run`` means that it may still be running elsewhere. Raises Refused, Withdrawn, Deferred.
     """
     begun_here, begun_before = order.state is State.STARTED, order.record.get("status") == Status.RUNNING
     if begun_before and not begun_here:  # by another machine of this name, which may be at it, or from a lost spool

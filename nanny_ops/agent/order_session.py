@@ -1,4 +1,4 @@
-"""One order's way to ask the control plane, and to write down how far it is."""
+"""Requests to the control plane and state changes in the spool for one order."""
 
 import asyncio
 import contextlib
@@ -18,24 +18,24 @@ from nanny_ops.protocol.offline_schedule import PATH, OfflineStart
 from nanny_ops.protocol.operation import Ack, AckAnswer, Outcome, Renew, Status
 
 log = logging.getLogger(__name__)
-#: Answers after which the order is dropped, if they carry an error code of the control plane;
-#: whatever a proxy in between says, the order waits.
+#: Statuses that drop the order if the response has an error code of the control plane; after a proxy's error, the order
+#: waits.
 _GONE = frozenset({403, 404, 409, 410, 422})
-#: The answer that says to wait, and for how many seconds unless it says so.
+#: The status that means "wait", and the default wait in seconds.
 _LOCKED, _WAIT = 423, 15.0
-#: Seconds between two words to a control plane that gives no leases.
+#: Seconds between status reports to a control plane that grants no leases.
 _INTERVAL = 30.0
-#: How often a lease is asked for that has lapsed by the time its answer is here.
+#: Attempts to get a lease that has not already expired when the response arrives.
 _TRIES = 3
 
 
 def make_claim() -> str:
-    """Return a claim that nobody else makes."""
+    """Return a unique claim."""
     return secrets.token_hex(16)
 
 
 class OrderSession:
-    """What :class:`nanny_ops.agent.order.OrderSession` promises."""
+    """Implementation of :class:`nanny_ops.agent.order.OrderSession`."""
 
     def __init__(
         self,
@@ -45,16 +45,16 @@ class OrderSession:
         cancelled: asyncio.Event,
         make_claim: Callable[[], str] = make_claim,
     ) -> None:
-        """Take the order, and where to ask and write."""
+        """Store the order, the client and the spool."""
         self.order, self.cancelled = order, cancelled
         self._spool, self._make_claim = spool, make_claim
         self._client, self._now, self._sleep = context.client, context.now, context.sleep
         self._path = f"/api/operations/{quote(order.id, safe='')}"
-        #: What people should know while the order is carried out, such as that its script is silent.
+        #: A remark for users while the order runs, for example that its script prints nothing.
         self._remark = ""
-        #: Seconds that the lease lasts; 0 until the control plane has said so.
+        #: Lease duration in seconds; 0 until the control plane has sent it.
         self._seconds = 0
-        #: An order of the signed schedule begins without asking.
+        #: An order from the signed schedule starts without permission from the control plane.
         self._offline = OFFLINE_SINCE in order.record and context.policy.offline_windows
 
     async def acknowledge(self) -> None:
@@ -65,7 +65,10 @@ class OrderSession:
         self._spool.move(self.order.id, State.ACKED)
 
     async def begin(self) -> None:
-        """Ask to begin, as often as it takes until a lease is here that lasts. Raises Withdrawn, Deferred, Refused."""
+        """Request permission to start, retrying until an unexpired lease arrives.
+
+        Raises Withdrawn, Deferred, Refused.
+        """
         if self._offline or not self.order.claim:  # with a claim an earlier request may have been granted
             self._check()
         if not self.order.claim:
@@ -87,12 +90,12 @@ class OrderSession:
         raise Unreachable("The lease has lapsed each time its answer came.")
 
     def adopt(self, claim: str) -> None:
-        """Write the claim down. Raises SpoolError."""
+        """Store the claim. Raises SpoolError."""
         self._spool.claim(self.order.id, claim)
         self.order = replace(self.order, claim=claim, lease=0)
 
     async def report_offline_start(self) -> None:
-        """Make an order of the signed schedule known, so that its result is taken. Raises Unreachable, Rejected."""
+        """Register an order from the signed schedule, so that its result is accepted. Raises Unreachable, Rejected."""
         if OFFLINE_SINCE not in self.order.record:
             return
         if not self.order.claim:  # it was refused before it began
@@ -105,7 +108,7 @@ class OrderSession:
         return f"{PATH}/{quote(self.order.id, safe='')}/start", start
 
     def started(self) -> None:
-        """Store that the job was begun; a spool that cannot be written is only logged."""
+        """Record that the job was started; a spool error is only logged."""
         try:
             self._spool.move(self.order.id, State.STARTED)
         except SpoolError as error:  # the job's own directory says the same
@@ -113,7 +116,7 @@ class OrderSession:
 
     @contextlib.asynccontextmanager
     async def held(self) -> AsyncIterator[None]:
-        """Renew the lease beside the block; no failure of that ends the block."""
+        """Renew the lease in the background; a failed renewal does not interrupt the block."""
         renewing = asyncio.create_task(self._renew_on(), name=f"lease-{self.order.id}")
         try:
             yield
@@ -142,7 +145,7 @@ class OrderSession:
             await self._sleep(self._seconds / 3 if self._seconds else _INTERVAL)
 
     async def _report(self) -> AckAnswer | None:
-        """Report once that the order is worked on; None when the control plane cannot be reached."""
+        """Report once that the order is running; return None if the control plane is unreachable."""
         order = self.order
         request: tuple[str, object] = f"{self._path}/renew", Renew(lease=order.lease, remark=self._remark)
         if not order.lease and OFFLINE_SINCE in order.record:
@@ -165,7 +168,7 @@ class OrderSession:
             self.order = replace(self.order, lease=answer.lease)
 
     def _amend(self, exclude: list[str] | None) -> None:
-        """Leave from now on what the answer names: exceptions may have come or gone since the order was placed."""
+        """Adopt the response's exclusions: package exceptions may have changed since the order was placed."""
         if exclude is not None and exclude != self.order.record.get("exclude", []):
             record = {**self.order.record, "exclude": exclude}
             self._spool.amend(self.order.id, record)

@@ -1,4 +1,4 @@
-"""A running script's output for people who watch: best effort, bounded, never in the way of the result."""
+"""Live output of a running script: best effort, bounded, and never blocking the result."""
 
 import codecs
 import logging
@@ -13,17 +13,17 @@ from nanny_ops.protocol.patch_report import Step
 from nanny_ops.protocol.watch import JobSteps
 
 log = logging.getLogger(__name__)
-#: Bytes that are sent at once, and of one stream in all.
+#: Maximum bytes per request, and per stream in total.
 CHUNK, LIVE_CAP = 32 * 1024, 1024 * 1024
-#: Rounds that are left out after one that failed.
+#: Rounds skipped after a failed one.
 PAUSE = 15
 
 
 class OutputFeed:
-    """Sends what two files have gained since the last round."""
+    """Sends what was appended to the two output files since the last round."""
 
     def __init__(self, client: ApiClient, operation_id: str) -> None:
-        """Name the operation; nothing is sent yet."""
+        """Store the operation without sending anything."""
         self._client, self._order = client, f"/api/operations/{operation_id}"
         self._path = f"{self._order}/output"
         self._offsets: dict[Literal["stdout", "stderr"], int] = {"stdout": 0, "stderr": 0}
@@ -31,7 +31,7 @@ class OutputFeed:
         self._steps: list[Step] = []
 
     async def push(self, stdout_path: str, stderr_path: str, steps: Sequence[Step] = ()) -> None:
-        """Send at most one piece of each file, and the job's steps where they changed; a failure is left for later."""
+        """Send at most one chunk of each file, and the job's steps if changed; failures are retried later."""
         if self._pause:
             self._pause -= 1
             return
@@ -76,12 +76,12 @@ def _as_many(error: UnicodeError) -> tuple[str, int]:
     return "?" * (error.end - error.start), error.end
 
 
-#: Puts as many question marks as there are bytes that are no text: places in the output stay what they are.
+#: Replaces each undecodable byte with a question mark, which preserves offsets in the output.
 codecs.register_error("as-many", _as_many)
 
 
 def decode(piece: bytes) -> tuple[str, int]:
-    """Return the text of ``piece`` and the bytes it took; a character cut at the end is left for later."""
+    """Return the text of ``piece`` and the bytes consumed; an incomplete last character is left for later."""
     text, used = codecs.utf_8_decode(piece, "as-many", False)
     return text, used
 

@@ -1,4 +1,4 @@
-"""The owner's policy while the agent runs: read again when its file changes, and reported at once."""
+"""Reload the owner's policy when its file changes, and report it immediately."""
 
 import asyncio
 import contextlib
@@ -16,23 +16,23 @@ from nanny_ops.protocol.realtime import About
 
 log = logging.getLogger(__name__)
 PATH = "/api/agent-policy"
-#: Seconds between two looks at the file.
+#: Seconds between checks of the file.
 EVERY = 5.0
-#: Seconds for which a file must be left alone before it is read: half of one may allow what the whole forbids.
+#: Seconds for which a file must be unchanged before it is read: a partial file may allow too much.
 SETTLED = 1.0
-#: Answers of a control plane that learns the policy from readings alone.
+#: Statuses from a control plane that accepts the policy only as part of readings.
 _NO_SUCH_ADDRESS = frozenset({404, 405})
 
 
 class User(Protocol):
-    """Somebody who works by the policy."""
+    """A component that uses the policy."""
 
     def renew(self, context: Context) -> None:
         """Continue with this context."""
 
 
 class PolicyWatch:
-    """Applies the policy as its file says now."""
+    """Applies the current content of the policy file."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class PolicyWatch:
         users: Sequence[User],
         clock: Callable[[], float] = time.time,
     ) -> None:
-        """Take what is worked with, the file that the settings name, and who is given the context of a new policy."""
+        """Store the context, the configured path, and the components to notify of a new policy."""
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _look(context.policy_file)
         self._hurried, self._reported = asyncio.Event(), False
@@ -49,7 +49,7 @@ class PolicyWatch:
     def refresh(self) -> bool:
         """Read the file if it has changed; return whether the policy has.
 
-        One that cannot be read changes nothing: what was allowed before holds until it is mended, or the agent starts.
+        An unreadable file is ignored: the previous policy applies until the file is fixed or the agent restarts.
         """
         try:
             path = policy.find(self._named)
@@ -76,7 +76,7 @@ class PolicyWatch:
     def ahead_of(
         self, submit: Callable[[str, str, dict[str, Any]], None]
     ) -> Callable[[str, str, dict[str, Any]], None]:
-        """Return what takes orders by the policy as it is at that moment."""
+        """Wrap an order receiver so that the policy is reloaded before each order."""
 
         def take(topic: str, action: str, record: dict[str, Any]) -> None:
             self.refresh()
@@ -128,7 +128,7 @@ class PolicyWatch:
 
 
 def _look(path: str) -> tuple[tuple[str, int, int, int], float]:
-    """Return what changes with a file, and when it has changed last, in seconds of the epoch."""
+    """Return a file's change signature and its last change in seconds since the epoch."""
     try:
         found = Path(path).stat() if path else None
     except OSError:

@@ -1,4 +1,4 @@
-"""Carries readings to the control plane, and keeps them in the spool while it is away or asks to wait."""
+"""Send readings to the control plane, and spool them while it is unreachable or rate-limits them."""
 
 import asyncio
 import logging
@@ -16,51 +16,51 @@ from nanny_ops.protocol.clock import now as utc_now
 from nanny_ops.protocol.clock import parse_stamp
 
 log = logging.getLogger(__name__)
-#: Batches that wait to be sent before they go to the spool unseen.
+#: Batches queued in memory; further ones go directly to the spool.
 QUEUE = 16
-#: Kept readings that are sent per round, and seconds between rounds: 48 a minute, below the limit for backfill.
+#: Spooled readings sent per round, and seconds between rounds: 48 a minute, below the limit for backfill.
 ROUND, PACE = 8, 10
-#: Age from which a kept reading is sent: it then counts against the limit for backfill (60 s), not against that for
-#: fresh ones; the rest is for clocks that differ.
+#: Minimum age of a spooled reading before it is sent: from 60 s on it counts against the limit for backfill, not the
+#: one for fresh readings. The rest allows for clock skew.
 BACKFILL_AGE = timedelta(seconds=65)
-#: What stands for all readings without a subject.
+#: The key for all readings without a subject.
 NO_SUBJECT = ""
 
 
 class _Made(msgspec.Struct):
-    """When a reading was made; reports of objects do not say."""
+    """The timestamp of a reading; object reports have none."""
 
     timestamp: str = ""
 
 
 class _PutOff(NamedTuple):
-    """Until when something is not sent, and what it was: a report that says something else is."""
+    """A deferred report and the time until which it is held; a report with other content is not held."""
 
     until: datetime
     body: int
 
     def holds(self, now: datetime) -> bool:
-        # Further ahead than anything is put off: the clock was set back.
+        # Beyond the longest possible deferral: the clock was set back.
         return now < self.until <= now + timedelta(seconds=RETRY_AFTER_CAP)
 
 
 class ReportSender:
-    """Sends what is fresh at once and what was kept at a bounded pace.
+    """Sends fresh readings immediately and spooled ones at a limited rate.
 
-    What the control plane puts off (429) waits in the spool for as long as it said, and holds up nothing else.
+    A rate-limited reading (429) waits in the spool for the requested time and does not block others.
     """
 
     def __init__(self, client: ApiClient, spool: Spool, *, now: Callable[[], datetime] = utc_now) -> None:
-        """Take the way out, the place to wait, and the clock."""
+        """Store the client, the spool and the clock."""
         self._client, self._spool, self._now = client, spool, now
-        #: What the control plane has put off: kept readings by subject, and fresh ones without a subject.
+        #: Rate-limited readings: spooled ones by subject, and fresh ones without a subject.
         self._put_off: dict[str, _PutOff] = {}
         self._fresh_put_off: _PutOff | None = None
         self._queue: asyncio.Queue[list[Reading]] = asyncio.Queue(QUEUE)
         self._away = False
 
     def put(self, readings: list[Reading]) -> None:
-        """Take one batch; it is sent by :meth:`run`."""
+        """Queue one batch for :meth:`run` to send."""
         try:
             self._queue.put_nowait(readings)
         except asyncio.QueueFull:
@@ -72,12 +72,12 @@ class ReportSender:
             await self.send(await self._queue.get())
 
     def close(self) -> None:
-        """Put into the spool whatever is still waiting."""
+        """Move all queued readings to the spool."""
         while not self._queue.empty():
             self._keep(self._queue.get_nowait())
 
     async def send(self, readings: list[Reading]) -> None:
-        """Send one batch; from the first failure on the rest is kept. Of what is put off only that one is kept."""
+        """Send one batch and spool the rest after the first failure; a 429 spools only the affected reading."""
         sent: list[str] = []
         for place, reading in enumerate(readings):
             try:
@@ -94,7 +94,7 @@ class ReportSender:
             self._forget(sent)
 
     async def drain(self) -> None:
-        """Send a few of the readings that were kept, the oldest first; what was put off or is young stays."""
+        """Send a few spooled readings, oldest first, except deferred and recent ones."""
         try:
             await self._drain()
         except SpoolError as error:  # what cannot be forgotten is sent once more; what cannot be read waits
@@ -120,7 +120,7 @@ class ReportSender:
             self._spool.acknowledged(oldest.seq)
 
     async def _offer(self, reading: Reading) -> bool:
-        """Send a fresh reading, or keep it when it is put off; return whether it has arrived."""
+        """Send a fresh reading, or spool it if rate-limited; return whether it arrived."""
         known = self._put_off.get(reading.subject) if reading.subject else self._fresh_put_off
         if known is not None and known.holds(self._now()) and (not reading.subject or known.body == hash(reading.body)):
             self._keep([reading])

@@ -1,4 +1,4 @@
-"""What the agent does on an interval."""
+"""The agent's periodic tasks."""
 
 import asyncio
 import logging
@@ -12,15 +12,15 @@ from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.triggers.interval import IntervalTrigger
 
 log = logging.getLogger(__name__)
-#: Seconds by which a tick may come later, so that a fleet does not knock in step.
+#: Maximum jitter of a tick in seconds, so that agents do not all send at the same time.
 JITTER = 2
-#: Seconds between two looks at the clock, and by how many it must have jumped to be set right.
+#: Seconds between clock checks, and the smallest jump in seconds that causes rescheduling.
 LOOK, JUMP = 10.0, 30.0
 
 
 @dataclass(frozen=True, kw_only=True)
 class Tick:
-    """Something to do every ``seconds``, for the first time at once."""
+    """A task that runs immediately and then every ``seconds``."""
 
     name: str
     seconds: int
@@ -32,7 +32,7 @@ class Ticking(Protocol):
     """Runs ticks between a start and a stop."""
 
     def start(self) -> None:
-        """Begin to tick; needs a running loop."""
+        """Start running ticks; needs a running event loop."""
 
     def stop(self) -> None:
         """Stop ticking; a tick under way is cancelled."""
@@ -42,10 +42,10 @@ class Ticking(Protocol):
 
 
 class Scheduler:
-    """Runs ticks: never two of one at once, and one instead of many that were missed.
+    """Runs ticks; a tick never overlaps itself, and missed runs are coalesced.
 
-    Ticks are planned by the system's clock, so one that is set back would silence them until it has caught up: after a
-    jump, either way, each is planned anew.
+    Ticks are scheduled by the system clock, so setting it back would pause them until it catches up. After a jump in
+    either direction, all are rescheduled.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class Scheduler:
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Take what to do; nothing runs before :meth:`start`."""
+        """Store the ticks; nothing runs before :meth:`start`."""
         self._scheduler = AsyncIOScheduler(timezone=UTC)
         self._now, self._monotonic = now, monotonic
         self._offset = self._drift()
@@ -74,7 +74,7 @@ class Scheduler:
             )
 
     def start(self) -> None:
-        """Begin to tick; needs a running loop."""
+        """Start running ticks; needs a running event loop."""
         self._scheduler.start()
         self._watching = asyncio.create_task(self._watch(), name="clock")
 
@@ -90,7 +90,7 @@ class Scheduler:
         self._scheduler.modify_job(name, next_run_time=self._now())
 
     def look_at_clock(self) -> bool:
-        """Plan all ticks again if the clock has jumped since the last look; return whether it has."""
+        """Reschedule all ticks if the clock has jumped since the last check; return whether it has."""
         drift = self._drift()
         jump, self._offset = drift - self._offset, drift
         if abs(jump) < JUMP:

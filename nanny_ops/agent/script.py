@@ -1,4 +1,4 @@
-"""A script of an order, fetched and found to be what was promised, allowed and signed."""
+"""Fetch an order's script and verify its checksum, the policy and its signatures."""
 
 import hashlib
 import hmac
@@ -19,7 +19,7 @@ from nanny_ops.protocol.patch import ScriptDigest
 
 @dataclass(frozen=True, kw_only=True)
 class Script:
-    """One verified script; without signatures nobody signs scripts here."""
+    """A verified script; it has no signatures if this machine requires none."""
 
     content: bytes
     sha256: str
@@ -28,16 +28,16 @@ class Script:
 
 @dataclass(frozen=True)
 class Scripts:
-    """Fetches scripts from the control plane and judges them."""
+    """Fetches scripts from the control plane and verifies them."""
 
     client: ApiClient
     trust: Trust
     policy: Policy
-    #: Scripts that need not be fetched; they are judged like the others.
+    #: Scripts that need not be fetched; they are verified like the others.
     kept: Mapping[str, OfflineScript] = field(default_factory=dict)
 
     async def fetch(self, script_id: str, script_url: str, *, mode: str, target: str) -> Script:
-        """Return a script that may run on a target. Raises Refused with the outcome's word, Unreachable."""
+        """Return a script that may run on a target. Raises Refused with an outcome, Unreachable."""
         kept = self.kept.get(script_id)
         content = kept.content if kept else await self._fetch(script_id, script_url)
         sha256 = hashlib.sha256(content).hexdigest()

@@ -15,13 +15,13 @@ KEPT = 16 * 1024 * 1024
 
 
 class ScriptOperation(JobOperation[OrderRecord]):
-    """The base of such a kind; the script is trusted like a patch script that applies updates."""
+    """Base class of such orders; the script needs the same trust as a patch script that applies updates."""
 
     record = OrderRecord
     result_path = "/api/orders/{id}/result"
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to work."""
+        """Store the context."""
         super().__init__(context)
         self._scripts = Scripts(context.client, context.trust, context.policy)
 

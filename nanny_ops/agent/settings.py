@@ -20,11 +20,11 @@ CONFIG_ENV = PREFIX + "CONFIG"
 LEVELS = ("debug", "info", "warning", "error")
 #: Where systemd puts the secrets that a unit loads (systemd.exec(5)), and what ours are called there.
 CREDENTIALS_ENV, CREDENTIAL = "CREDENTIALS_DIRECTORY", "nanny-agent."
-#: Where root writes secrets, which systemd hands to the daemon.
+#: Where root stores the secrets that systemd passes to the daemon.
 CREDENTIAL_STORE = Path("/etc/credstore")
-#: What the unit calls /etc/nanny-ops/pve-token, the former place of that token, and what it holds without such a file.
+#: The unit's name for /etc/nanny-ops/pve-token, that token's former path, and its content if the file is missing.
 FORMER_CREDENTIAL, NO_CREDENTIAL = "nanny-agent.former-pve-token", b"none"
-#: Bytes read from a secret's file, at most.
+#: Maximum size of a secret's file in bytes.
 SECRET_CAP = 16 * 1024
 
 
@@ -52,7 +52,7 @@ class Setting:
 
     @property
     def flag(self) -> str:
-        """Return the command line flag; empty for a secret, which has no place in an argument list."""
+        """Return the command line flag; empty for a secret, which must not appear in arguments."""
         return "" if self.secret else "--" + self.name.replace("_", "-")
 
 
@@ -140,7 +140,7 @@ class Settings:
 
 
 def enrollment_token(settings: Settings) -> str:
-    """Return the enrolment token, or an empty text; its file is read here, since it may be gone once it has served.
+    """Return the enrolment token or an empty string; its file is read only now, as it may be deleted after use.
 
     Raises SettingsError.
     """
@@ -150,7 +150,7 @@ def enrollment_token(settings: Settings) -> str:
 
 
 def static_token(settings: Settings) -> str:
-    """Return the static token as its setting or its file gives it now; empty where neither is set.
+    """Return the current static token from its setting or file; empty if neither is set.
 
     Raises SettingsError.
     """
@@ -164,7 +164,7 @@ def static_token(settings: Settings) -> str:
 
 
 def nearest(word: str, known: Iterable[str]) -> str:
-    """Return the end of a sentence that names the known word most like ``word``."""
+    """Return a "did you mean" suffix with the known word closest to ``word``."""
     found = get_close_matches(word, list(known), n=1, cutoff=0.5)
     return f"; did you mean '{found[0]}'?" if found else "."
 
@@ -222,7 +222,7 @@ def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
 
 
 def _from_credentials(directory: str) -> dict[str, Any]:
-    """Return the files of secrets that systemd has handed over; every other source is asked first."""
+    """Return the secret files passed by systemd; all other sources take precedence."""
     files = {
         f"{row.name}_file": f"{directory}/{CREDENTIAL}{row.name.replace('_', '-')}" for row in SETTINGS if row.secret
     }

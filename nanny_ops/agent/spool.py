@@ -1,6 +1,7 @@
-"""What the agent must not forget: orders with their results, and readings not yet acknowledged.
+"""The agent's persistent state: orders with their results, and readings not yet acknowledged.
 
-Orders and results are never dropped before the control plane has them. Readings are bounded, the oldest go first.
+Orders and results are never dropped before the control plane has them. Readings are bounded, and the oldest are dropped
+first.
 """
 
 import errno
@@ -20,12 +21,12 @@ from nanny_ops.errors import DiskFull, SpoolError
 
 log = logging.getLogger(__name__)
 NAME = "spool.db"
-#: How long and how many ended orders are remembered, so that one offered again is recognised.
+#: How long and how many ended orders are kept to recognise duplicates.
 REMEMBER_SECONDS = 30 * 86_400
 REMEMBER_COUNT = 10_000
-#: Age up to which an ended order is looked at again: the agent does so when it starts, and daily.
+#: Maximum age of ended orders that are checked for leftovers, at start and daily.
 LATELY = 2 * 86_400
-#: Reports that only count in their newest form (one per object), at most.
+#: Maximum number of reports of which only the newest counts (one per object).
 STATES_CAP = 5000
 #: Seconds to wait for another process's lock.
 BUSY = 5.0
@@ -48,7 +49,7 @@ _ADDED = {"claim": "TEXT NOT NULL DEFAULT ''", "lease": "INTEGER NOT NULL DEFAUL
 
 @dataclass(frozen=True, kw_only=True)
 class Reading:
-    """One report on its way; one with a ``subject`` replaces what was kept about the same subject."""
+    """A report to send; one with a ``subject`` replaces the spooled report with the same subject."""
 
     path: str
     body: bytes
@@ -72,7 +73,7 @@ class Spool:
     def __init__(
         self, path: Path, *, cap: int, remember: int = REMEMBER_COUNT, clock: Callable[[], float] = time.time
     ) -> None:
-        """Open the file, or move a damaged one aside and begin again. Raises DiskFull, SpoolError."""
+        """Open the file, or move a damaged one aside and create a new one. Raises DiskFull, SpoolError."""
         self.path, self._cap, self._remember, self._clock = path, cap, remember, clock
         with _named(path):
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -84,7 +85,7 @@ class Spool:
         self._db.close()
 
     def accept(self, order: Order) -> bool:
-        """Keep an order; False when it is known already. Raises DiskFull, SpoolError."""
+        """Store an order; return False if it is already known. Raises DiskFull, SpoolError."""
         row = (order.id, order.kind, msgspec.json.encode(order.record), order.state, self._clock())
         with self._write() as db:
             done = db.execute(_ACCEPT, row)
@@ -97,33 +98,33 @@ class Spool:
         return _order(row) if row else None
 
     def unfinished(self) -> list[Order]:
-        """Return the orders that still need something, in the order of their arrival."""
+        """Return the unfinished orders in order of arrival."""
         marks = ",".join("?" * len(ENDED))
         query = f"SELECT {_ORDER} FROM orders WHERE state NOT IN ({marks}) ORDER BY seq"  # noqa: S608
         with self._used():
             return [_order(row) for row in self._db.execute(query, sorted(ENDED))]
 
     def move(self, order_id: str, state: State, reason: str = "") -> None:
-        """Write how far an order has come; an ended one stays as it is. Raises DiskFull, SpoolError."""
+        """Set an order's state, unless it has ended. Raises DiskFull, SpoolError."""
         marks = ",".join("?" * len(ENDED))
         query = f"UPDATE orders SET state=?, reason=?, changed_at=? WHERE id=? AND state NOT IN ({marks})"  # noqa: S608
         with self._write() as db:
             db.execute(query, (state, reason, self._clock(), order_id, *sorted(ENDED)))
 
     def claim(self, order_id: str, claim: str, lease: int = 0) -> None:
-        """Write under which claim an order is begun, and the lease given for it. Raises DiskFull, SpoolError."""
+        """Store an order's claim and the lease granted for it. Raises DiskFull, SpoolError."""
         with self._write() as db:
             db.execute(
                 "UPDATE orders SET claim=?, lease=?, changed_at=? WHERE id=?", (claim, lease, self._clock(), order_id)
             )
 
     def amend(self, order_id: str, record: dict[str, Any]) -> None:
-        """Write an order down as it is to be begun. Raises DiskFull, SpoolError."""
+        """Store the amended record of an order. Raises DiskFull, SpoolError."""
         with self._write() as db:
             db.execute("UPDATE orders SET record=? WHERE id=?", (msgspec.json.encode(record), order_id))
 
     def finish(self, order_id: str, finding: Finding) -> None:
-        """Keep what an order came to. Raises DiskFull, SpoolError."""
+        """Store an order's result. Raises DiskFull, SpoolError."""
         with self._write() as db:
             db.execute(
                 "UPDATE orders SET state=?, finding=?, changed_at=? WHERE id=?",
@@ -131,7 +132,7 @@ class Spool:
             )
 
     def prune(self) -> list[str]:
-        """Forget orders that ended long ago and return their ids."""
+        """Delete orders that ended long ago and return their ids."""
         marks = ",".join("?" * len(ENDED))
         query = (
             f"DELETE FROM orders WHERE state IN ({marks}) AND (changed_at < ? OR seq <= "  # noqa: S608
@@ -143,14 +144,14 @@ class Spool:
             return [row[0] for row in db.execute(query, (*ended, old, *ended, self._remember)).fetchall()]
 
     def ended_lately(self) -> list[str]:
-        """Return the ids of orders that need nothing any more, not even a look at their result, and ended lately."""
+        """Return the IDs of recently ended orders that need no further work, not even a check of their result."""
         query = "SELECT id FROM orders WHERE state IN (?,?) AND changed_at >= ? ORDER BY seq"
         with _named(self.path):
             rows = self._db.execute(query, (State.DELIVERED, State.DROPPED, self._clock() - LATELY)).fetchall()
         return [row[0] for row in rows]
 
     def keep(self, readings: list[Reading]) -> None:
-        """Keep reports for later and drop the oldest beyond the cap. Raises DiskFull, SpoolError."""
+        """Store reports for later and drop the oldest beyond the cap. Raises DiskFull, SpoolError."""
         with self._write() as db:
             for reading in readings:
                 db.execute("DELETE FROM readings WHERE subject=?", (reading.subject,))
@@ -176,12 +177,12 @@ class Spool:
         return [Reading(seq=seq, path=path, subject=subject, body=body) for seq, path, subject, body in rows]
 
     def acknowledged(self, seq: int) -> None:
-        """Forget one report that has arrived."""
+        """Delete a delivered report."""
         with self._write() as db:
             db.execute("DELETE FROM readings WHERE seq=?", (seq,))
 
     def superseded(self, subjects: list[str]) -> None:
-        """Forget what is kept about these subjects, because something newer has arrived."""
+        """Delete the reports about these subjects, because newer ones were delivered."""
         if not self.oldest(1):
             return
         with self._write() as db:
@@ -210,9 +211,9 @@ class Spool:
 
     @contextmanager
     def _used(self) -> Iterator[None]:
-        """Name what goes wrong; a file that turns out to be damaged while it is in use is replaced for the next call.
+        """Translate database errors; a file found damaged during use is replaced for the next call.
 
-        Its orders are known to the control plane, and their jobs to the machine: both are asked again.
+        Its orders are then recovered from the control plane, and their jobs from the machine.
         """
         with _named(self.path):
             try:
@@ -302,13 +303,13 @@ def _order(row: tuple[str, Any, bytes, str, bytes | None, str, str, int]) -> Ord
 
 
 def peek(path: Path) -> Counts | None:
-    """Count what a spool holds without writing, also while an agent uses it; None where there is none.
+    """Count a spool's entries without writing, even while an agent uses it; None if there is no spool.
 
     Raises SpoolError.
     """
     if not path.exists():
         return None
-    # Without a log beside it nobody has it open, and only "immutable" reads it without making one.
+    # Without a WAL file nobody has it open, and only "immutable" reads it without creating one.
     mode = "mode=ro" if path.with_name(path.name + "-wal").exists() else "mode=ro&immutable=1"
     with _named(path):
         db = sqlite3.connect(f"{path.absolute().as_uri()}?{mode}", uri=True, timeout=1.0)

@@ -1,6 +1,6 @@
-"""A static token: an identity that a setting gives, without enrolment, without refresh and without a token file.
+"""A static token: a configured identity without enrolment, refresh or token file.
 
-Its file is read again when the control plane refuses the token, so that a person replaces it without a restart.
+Its file is read again when the control plane refuses the token, so it can be replaced without a restart.
 """
 
 import asyncio
@@ -29,36 +29,36 @@ from nanny_ops.protocol.enrollment import AgentIdentity
 
 log = logging.getLogger(__name__)
 PATH = "/api/agent-identity"
-#: The file in the state directory that remembers for whom the token spoke, for starts while the control plane is away.
+#: File in the state directory that caches the token's agent, for starts while the control plane is unreachable.
 NAME = "identity.json"
-#: Time after which the control plane is asked again what it thinks of the token, and after which when it was away.
+#: Interval between validations of the token, and the retry delay if the control plane is unreachable.
 ASK_EVERY, ASK_AGAIN = timedelta(hours=1), timedelta(minutes=1)
-#: The control plane's own words for a token that is no good any more; another 401 comes from something in between.
+#: Error codes of the control plane for an invalid token; any other 401 comes from a proxy.
 FINAL = frozenset({TokenExpired.code, TokenInvalid.code, Unauthorized.code})
-#: Bytes of the file, at most.
+#: Maximum size of the file in bytes.
 CAP = 4096
 Ask = Callable[[str], Awaitable[AgentIdentity]]
 Learn = Callable[[AgentIdentity], Awaitable[None]]
 
 
 class Given:
-    """A token as it is: using it renews nothing."""
+    """A fixed token that is never renewed."""
 
     def __init__(self, token: str) -> None:
-        """Take the token."""
+        """Store the token."""
         self._token = token
 
     async def access(self) -> str:
-        """Return it."""
+        """Return the token."""
         return self._token
 
     async def renew(self, stale: str) -> str:
-        """Return the one that was refused: there is no other."""
+        """Return the refused token, as there is no other."""
         return stale
 
 
 async def ask(client: ApiClient, token: str) -> AgentIdentity:
-    """Ask once for whom a token speaks, and close the client. Raises IdentityRefused, Rejected, Unreachable."""
+    """Look up a token's agent once, and close the client. Raises IdentityRefused, Rejected, Unreachable."""
     client.tokens = Given(token)
     try:
         return (await client.request("GET", PATH, tries=1)).read(AgentIdentity)
@@ -73,13 +73,13 @@ async def ask(client: ApiClient, token: str) -> AgentIdentity:
 
 
 async def unheeded(answer: AgentIdentity) -> None:
-    """Learn nothing from an answer."""
+    """Ignore a response."""
     del answer
 
 
 @dataclass(frozen=True, kw_only=True)
 class Remembered:
-    """For whom a token spoke when it was last asked; the token itself is not kept, only its SHA-256."""
+    """The cached identity of a token; only the token's SHA-256 is stored."""
 
     agent_id: str
     expires_at: str
@@ -87,7 +87,7 @@ class Remembered:
 
 
 def recall(path: Path, token: str) -> Remembered | None:
-    """Return what is remembered of a token; None for another token, and for a file that is missing or damaged."""
+    """Return a token's cached identity; None for another token or a missing or damaged file."""
     try:
         with path.open("rb") as file:
             found = msgspec.json.decode(file.read(CAP), type=Remembered)
@@ -100,7 +100,7 @@ def recall(path: Path, token: str) -> Remembered | None:
 
 
 class StaticToken:
-    """The token in use; many may ask at once, the control plane is asked about it once an hour."""
+    """The current token, safe for concurrent use; it is validated with the control plane once an hour."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class StaticToken:
         kept: Path,
         clock: Callable[[], datetime],
     ) -> None:
-        """Read the token by ``read``, and from ``kept`` for whom it spoke. Raises SettingsError."""
+        """Read the token with ``read``, and its cached identity from ``kept``. Raises SettingsError."""
         self._read, self._ask, self._kept, self._clock = read, ask, kept, clock
         self._token = read()
         self._learn: Learn = unheeded
@@ -120,11 +120,11 @@ class StaticToken:
 
     @property
     def mark(self) -> tuple[str, str]:
-        """Return what changes when a person gives this machine another identity."""
+        """Return the values that change with a new identity."""
         return self.agent_id, self._token
 
     def peek(self) -> tuple[str, str] | None:
-        """Return the mark of what the setting gives now; None where nothing new can be read."""
+        """Return the mark of the currently configured token, or None if no new one can be read."""
         try:
             found = self._read()
         except SettingsError:
@@ -132,11 +132,11 @@ class StaticToken:
         return None if found == self._token else ("", found)
 
     def hear(self, learn: Learn) -> None:
-        """Have ``learn`` called with each answer, from the next use of the token on."""
+        """Call ``learn`` with each response, starting with the next use of the token."""
         self._learn, self._due = learn, None
 
     async def access(self) -> str:
-        """Return the token. Raises IdentityRefused once the control plane has said that it is no good any more."""
+        """Return the token. Raises IdentityRefused once the control plane has declared it invalid."""
         if self._is_due():
             async with self._one:
                 if self._is_due():
@@ -144,14 +144,17 @@ class StaticToken:
         return self._token
 
     async def renew(self, stale: str) -> str:
-        """Return what the setting gives now, or the same if the control plane accepts it. Raises IdentityRefused."""
+        """Return the newly configured token, or the same one if the control plane accepts it.
+
+        Raises IdentityRefused.
+        """
         async with self._one:
             if self._token == stale:
                 await self.identify()
             return self._token
 
     async def identify(self) -> None:
-        """Ask for whom the token speaks. Raises IdentityRefused, Rejected, Unreachable."""
+        """Look up the token's agent. Raises IdentityRefused, Rejected, Unreachable."""
         token = self._current()
         answer = await self._ask(token)
         if self.agent_id and answer.agent_id != self.agent_id:
@@ -162,7 +165,7 @@ class StaticToken:
         await self._learn(answer)
 
     def _is_due(self) -> bool:
-        # Further ahead than it was ever put: the clock was set back.
+        # Later than it can have been scheduled: the clock was set back.
         return self._due is None or not self._due - ASK_EVERY <= self._clock() < self._due
 
     async def _look_again(self) -> None:

@@ -1,4 +1,4 @@
-"""Whether the running agent hears of orders at once and reads Proxmox VE, written down for ``nanny-agent status``."""
+"""The state of the event stream and of reading Proxmox VE, stored for ``nanny-agent status``."""
 
 import contextlib
 from collections.abc import Callable
@@ -10,30 +10,30 @@ import msgspec
 from nanny_ops.protocol.clock import stamp
 
 NAME, PROXMOX = "subscription.json", "proxmox.json"
-#: Characters of a reason that are kept: some of it is what the other side has sent.
+#: Maximum length of a reason, which may contain text from the peer.
 LONGEST = 500
 
 
 class Subscription(msgspec.Struct):
-    """How the agent's stream of events, or its reading, stands; ``reason`` is empty where nothing is wrong."""
+    """The state of the event stream or of a reading; ``reason`` is empty if nothing is wrong."""
 
     reason: str = ""
-    #: Since when it stands so.
+    #: When this state began.
     since: str = ""
-    #: Whether it works but for what ``reason`` names.
+    #: Whether it works except for what ``reason`` names.
     partial: bool = False
 
 
 class Notes:
-    """Writes a change down; a state directory that cannot be written loses it, and nothing else."""
+    """Records state changes; if the state directory is not writable, only the change is lost."""
 
     def __init__(self, state_dir: Path, now: Callable[[], datetime], name: str = NAME) -> None:
-        """Know nothing yet."""
+        """Start without a known state."""
         self._path, self._now = state_dir / name, now
         self._known: str | None = None
 
     def note(self, reason: str, *, partial: bool = False) -> None:
-        """Keep what is wrong, or an empty text where nothing is; ``partial`` where the rest works."""
+        """Record a problem, or an empty string for none; ``partial`` means that the rest works."""
         if reason == self._known:
             return
         self._known = reason
@@ -44,7 +44,7 @@ class Notes:
 
 
 def read(state_dir: Path, name: str = NAME) -> Subscription | None:
-    """Return what was noted last; None where nothing was, or nothing that can be read."""
+    """Return the last recorded state, or None if it is missing or unreadable."""
     try:
         return msgspec.json.decode((state_dir / name).read_bytes(), type=Subscription)
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):

@@ -1,4 +1,4 @@
-"""Whom the agent believes: the system's authorities, a given authority, or one pinned certificate."""
+"""The agent's TLS trust: the system's CAs, a given CA, or one pinned certificate."""
 
 import hashlib
 import hmac
@@ -22,7 +22,7 @@ def make_context(ca_file: str = "", pin_sha256: str = "") -> ssl.SSLContext:
 
 def _pinned(pin: str) -> type[ssl.SSLObject]:
     class PinnedObject(ssl.SSLObject):
-        """Ends the handshake with an error unless the peer shows the pinned certificate."""
+        """Fails the handshake unless the peer presents the pinned certificate."""
 
         def do_handshake(self) -> None:
             super().do_handshake()

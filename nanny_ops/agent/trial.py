@@ -1,4 +1,4 @@
-"""The watch over a version on trial: good once it has talked to the control plane, else another start is counted."""
+"""Monitor a version on trial: confirm it once it reaches the control plane, or else count another start."""
 
 import asyncio
 import logging
@@ -19,9 +19,9 @@ AGAIN, TRIES = 15.0, 40
 
 @dataclass(frozen=True, kw_only=True)
 class ProcessInfo:
-    """Where this process stands: its version's name, how it can be started again, and where large files may lie.
+    """This process: its version's name, how to restart it, and where to store large files.
 
-    ``words`` are those of the command line that a version is tried with.
+    ``words`` are the command line arguments with which a version is tested.
     """
 
     running: str = ""
@@ -33,7 +33,7 @@ class ProcessInfo:
 async def watch(
     machine: MachineClient, process: ProcessInfo, heard: asyncio.Event, sleep: Callable[[float], Awaitable[None]]
 ) -> None:
-    """Confirm this version when it is on trial and was answered; start it again when it was not in time."""
+    """Confirm a version on trial once the control plane has responded; restart it on timeout."""
     try:
         state = await machine.do(LookUpdate())
     except NannyError as error:

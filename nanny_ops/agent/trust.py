@@ -1,4 +1,4 @@
-"""Whether a script is authentic: enough of the keys this machine trusts have signed it."""
+"""Verify that enough of this machine's trusted keys have signed a script."""
 
 import logging
 from collections.abc import Awaitable, Callable, Sequence
@@ -56,19 +56,19 @@ def pin(pinned: PinnedKeys, answer: TokenAnswer, now: datetime) -> None:
 
 @dataclass(kw_only=True)
 class Trust:
-    """Knows the trusted keys, learns new ones by the word of old ones, and judges scripts."""
+    """Holds the trusted keys, adds new ones that trusted keys endorse, and verifies scripts."""
 
     client: ApiClient
     machine: MachineClient
     policy: Policy
     pinned: PinnedKeys
-    #: The owner's file; where it is there, it alone counts.
+    #: The owner's key file; if it exists, no other keys count.
     local: list[TrustedKey] | None
     now: Callable[[], datetime]
     #: Passes offered keys to the privileged helper, which verifies them itself; None without a helper.
     teach: Callable[[list[SigningKey]], Awaitable[object]] | None = None
     _taught: list[SigningKey] = field(default_factory=list)
-    #: Refreshes the tokens, and with them the keys; asked once where none was ever pinned and scripts are signed.
+    #: Refreshes the tokens and with them the keys; called once if no key was ever pinned and scripts are signed.
     refresh: Callable[[], Awaitable[object]] | None = None
 
     async def check(
@@ -78,10 +78,10 @@ class Trust:
         resource: "SignedKind | None" = None,
         known: list[ScriptSignature] | None = None,
     ) -> list[KeySignature]:
-        """Return the signatures for which the script may run; none where scripts need not be signed.
+        """Return the valid signatures of the script; none if scripts need not be signed.
 
-        ``resource`` is what else is signed, and always must be. ``known`` signatures are used without asking for them.
-        Raises Refused with the outcome's word, Unreachable.
+        ``resource`` selects another kind of signed object, which always needs signatures. ``known`` signatures are used
+        instead of fetching them. Raises Refused with an outcome, Unreachable.
         """
         keys, what = self._keys(), resource or SCRIPT
         if keys is None:
@@ -98,12 +98,15 @@ class Trust:
         return await self._count(what, script_id, sha256, trusted, offered)
 
     async def is_signed(self, message: bytes, key_id: str, signature: str) -> bool:
-        """Return whether a trusted key has signed a message, also the control plane's. Raises Refused, MachineError."""
+        """Return whether a trusted key, including the control plane's, has signed a message.
+
+        Raises Refused, MachineError.
+        """
         key = usable(self._keys() or [], Policy()).get(key_id)
         return key is not None and await self._verify(key, message, signature)
 
     async def learn(self, answer: TokenAnswer | AgentIdentity) -> None:
-        """Take from a refresh what may be taken: retired keys go, new ones need the word of trusted ones."""
+        """Update the keys from a refresh: remove retired ones, and add new ones that trusted keys endorse."""
         await self._pass_to_helper(answer.signing_keys)
         if self.local is not None:
             return
@@ -130,7 +133,7 @@ class Trust:
             log.warning("event=helper_not_taught reason=%r", error.message)
 
     def _begin(self, answer: TokenAnswer | AgentIdentity) -> None:
-        """Pin the keys of an identity that is older than signatures; a strict owner does that by hand."""
+        """Pin the keys of an identity that predates signatures; under a strict policy the owner does this manually."""
         keys = [
             key_trust.pinned(key, "first-refresh", self.now())
             for key in key_trust.sound(answer.signing_keys)
@@ -141,7 +144,7 @@ class Trust:
             log.warning("event=keys_pinned keys=%s", ",".join(key.key_id for key in keys))
 
     async def _learned(self, known: Sequence[TrustedKey], offered: Sequence[SigningKey]) -> list[TrustedKey]:
-        """Learn by the rules of :mod:`nanny_ops.machine.key_trust`; a signature is checked by the machine."""
+        """Apply the rules of :mod:`nanny_ops.machine.key_trust`; the machine layer verifies signatures."""
         rules = key_trust.learn(known, offered, self.policy, self.now())
         try:
             word = next(rules)
@@ -173,7 +176,7 @@ class Trust:
             raise Refused(Outcome.SIGNATURE_MISSING, error.message) from error
 
     async def _first_sight(self, what: "SignedKind", script_id: str) -> list[TrustedKey] | None:
-        """Pin keys at once where none ever were and the control plane signs; not every control plane does."""
+        """Pin keys now if none were ever pinned and the control plane signs scripts; not all do."""
         try:
             signed = await self._signatures(what, script_id)
         except Refused:

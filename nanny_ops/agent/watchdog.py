@@ -1,4 +1,4 @@
-"""Whether the agent's loops live: each is heard of now and then, and only then systemd's watchdog is fed."""
+"""Liveness of the agent's loops: systemd's watchdog is notified only while each sends heartbeats."""
 
 import asyncio
 import logging
@@ -9,16 +9,16 @@ log = logging.getLogger(__name__)
 
 
 class Pulse:
-    """Knows when each loop was last heard of, in seconds of a clock that never jumps."""
+    """Tracks each loop's last heartbeat, in seconds of a monotonic clock."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        """Expect nothing yet."""
+        """Start with no loops registered."""
         self._clock = clock
         self._limits: dict[str, float] = {}
         self._heard: dict[str, float] = {}
 
     def expect(self, name: str, seconds: float) -> Callable[[], None]:
-        """Expect to hear of a loop every so many seconds at least; return what it calls."""
+        """Register a loop with its maximum heartbeat interval in seconds; return its heartbeat function."""
         self._limits[name] = seconds
 
         def beat() -> None:
@@ -28,11 +28,11 @@ class Pulse:
         return beat
 
     def rest(self) -> None:
-        """Expect nothing any more: the loops are ended on purpose."""
+        """Unregister all loops, before they are stopped on purpose."""
         self._limits.clear()
 
     def late(self) -> list[str]:
-        """Return the loops that have not been heard of for too long."""
+        """Return the loops whose heartbeat is overdue."""
         now = self._clock()
         return sorted(name for name, limit in self._limits.items() if now - self._heard[name] > limit)
 
@@ -40,7 +40,7 @@ class Pulse:
 async def feed(
     pulse: Pulse, alive: Callable[[], object], every: float, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 ) -> None:
-    """Report that the agent is alive, every so many seconds, for as long as no loop is late; runs until cancelled."""
+    """Notify the watchdog periodically while no loop is overdue; runs until cancelled."""
     known: list[str] = []
     while True:
         late = pulse.late()

@@ -1,4 +1,4 @@
-"""One order after the other per target: write it down, acknowledge it, carry it out once, deliver what it came to."""
+"""Process orders one at a time per target: store, acknowledge, run once, and deliver the result."""
 
 import asyncio
 import contextlib
@@ -19,18 +19,18 @@ from nanny_ops.machine.verbs import DeleteJob
 from nanny_ops.protocol.operation import Kind, Outcome, Status
 
 log = logging.getLogger(__name__)
-#: Operations carried out at once, on different targets.
+#: Maximum concurrent operations, on different targets.
 ROOM = 4
-#: Surprises after which a begun order is reported as the agent's own failure.
+#: Unexpected errors after which a started order is reported as a failure of the agent.
 SURPRISES = 5
 _ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
 KINDS: tuple[Kind, ...] = get_args(Kind)
-#: Those that may have a running job take their target first after a restart.
+#: After a restart, orders that may have a running job get their target first.
 _FIRST = (State.STARTED, State.BEGINNING)
 
 
 class Worker:
-    """Takes orders from the link and sees each through to its end, across restarts."""
+    """Receives orders from the link and runs each to completion, across restarts."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class Worker:
         room: int = ROOM,
         make_claim: Callable[[], str] = make_claim,
     ) -> None:
-        """Take what orders are carried out with, and where they are kept."""
+        """Store the operations and the spool."""
         self._context, self._spool = context, spool
         self._kinds = tuple(operations)
         self._operations: dict[str, Operation] = {kind.kind: kind(context) for kind in self._kinds}
@@ -51,16 +51,16 @@ class Worker:
         self._surprises: defaultdict[str, int] = defaultdict(int)
         self._room = asyncio.Semaphore(room)
         self._make_claim = make_claim
-        #: Set by each event about an order, for one that waits.
+        #: Set by each event about an order, to wake it if it is waiting.
         self._nudged: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
     def renew(self, context: Context) -> None:
-        """Carry out what comes from now on by another policy; what is under way goes on by the one it began with."""
+        """Use a new policy for future orders; running orders keep the one they started with."""
         self._context = context
         self._operations = {kind.kind: kind(context) for kind in self._kinds}
 
     def submit(self, topic: str, action: str, record: dict[str, Any]) -> None:
-        """Take what the control plane said about one order; whatever is not for this agent is logged and left."""
+        """Handle an event about an order; one that is not for this agent is logged and ignored."""
         order = self._read(topic, record)
         if order is None:
             return
@@ -71,12 +71,12 @@ class Worker:
             self._accept(order)
 
     def resume(self) -> None:
-        """Go on with every order that has not reached its end and is not under way."""
+        """Resume every unfinished order that is not running."""
         for order in sorted(self._spool.unfinished(), key=lambda entry: entry.state not in _FIRST):
             self._begin(order.id, self._carry(order.id))
 
     async def prune(self) -> None:
-        """Forget orders that ended long ago, and remove what any left behind whose end was cut short by ours."""
+        """Delete old ended orders, and clean up after those whose cleanup was interrupted by the agent's exit."""
         for order_id in [*self._spool.prune(), *self._spool.ended_lately()]:
             await self._tidy(self._context.machine.do(DeleteJob(job_id=order_id)), order_id)
 
@@ -86,7 +86,7 @@ class Worker:
             await asyncio.wait(list(self._tasks.values()))
 
     async def close(self) -> None:
-        """Let go of every order; jobs that run go on outside this process."""
+        """Cancel the tasks of all orders; running jobs continue outside this process."""
         for task in self._tasks.values():
             task.cancel()
         await self.idle()
@@ -141,7 +141,7 @@ class Worker:
             del self._tasks[order_id]
 
     def _surprise(self, order_id: str, error: Exception) -> None:
-        """Count a failure nobody foresaw; a job that may be running is looked for again before it is given up."""
+        """Count an unexpected error; reattach to a job that may be running before giving up on it."""
         self._surprises[order_id] += 1
         reason = f"The agent failed: {type(error).__name__}: {error}"
         try:
@@ -174,7 +174,7 @@ class Worker:
             return
 
     async def _pause(self, order_id: str, seconds: float) -> None:
-        """Wait, at most until there is an event about the order: its target may have become free."""
+        """Sleep, but wake on an event about the order: its target may have become free."""
         waits = [asyncio.ensure_future(wait) for wait in (self._nudged[order_id].wait(), self._context.sleep(seconds))]
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
@@ -207,9 +207,9 @@ class Worker:
 
     @contextlib.asynccontextmanager
     async def _queued(self, target: str) -> AsyncIterator[Awaitable[object]]:
-        """Stand in the queue for a target from now on; the turn that is yielded comes when those before are done.
+        """Join the target's queue now; the yielded turn comes when all earlier orders are done.
 
-        The acknowledgement is awaited in the queue and not before it, or a slow answer would change the order of two.
+        The acknowledgement is awaited after joining, or a slow response could reorder two orders.
         """
         lock = self._targets[target]
         turn = asyncio.create_task(lock.acquire(), name=f"turn-{target}")
@@ -247,7 +247,7 @@ class Worker:
             log.warning("event=left_behind operation=%s reason=%r", order_id, error.message)
 
     async def _turn_away(self, order: Order, error: SpoolError) -> None:
-        """Report an order that could not be written down, and therefore is not carried out."""
+        """Report an order that could not be stored and therefore is not run."""
         outcome = Outcome.DISK_FULL if error.code == "disk_full" else Outcome.AGENT_ERROR
         await self._operations[order.kind].deliver(order, Finding(outcome=outcome, reason=error.message))
 

@@ -15,11 +15,11 @@ class AgentCalls(Calls):
         return list(self._every("/api/agents", {}, limit))
 
     def agent(self, agent_id: str) -> dict[str, Any]:
-        """Show how an agent is, with the policy of its machine. Raises NotFound."""
+        """Show an agent's status, with the policy of its machine. Raises NotFound."""
         return self._object("GET", f"/api/agents/{segment(agent_id)}")
 
     def revoke_agent(self, agent_id: str) -> dict[str, Any]:
-        """End the trust in an agent. Raises NotFound, Forbidden."""
+        """Revoke an agent. Raises NotFound, Forbidden."""
         return self._object("POST", f"/api/agents/{segment(agent_id)}/revoke")
 
     def resume_agent(self, agent_id: str) -> dict[str, Any]:

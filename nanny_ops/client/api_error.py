@@ -1,4 +1,4 @@
-"""The named error behind an answer that refuses."""
+"""Convert error responses to exceptions."""
 
 import math
 from typing import Any
@@ -28,7 +28,7 @@ NAMED: dict[int, type[NannyError]] = {
 
 
 def refusal(answer: httpx.Response) -> NannyError:
-    """Return the error that an answer means, with what the control plane says of it."""
+    """Return the exception for an error response, with the control plane's message."""
     try:
         body = answer.json()
     except ValueError:
@@ -46,7 +46,7 @@ def refusal(answer: httpx.Response) -> NannyError:
 
 
 def _about(body: Any) -> dict[str, str]:
-    """Return which field of the request an answer is about, as the API calls it."""
+    """Return the API name of the request field that an error refers to."""
     nested = body.get("error") if isinstance(body, dict) else None
     details = (nested if isinstance(nested, dict) else body).get("details") if isinstance(body, dict) else None
     field = details.get("field") if isinstance(details, dict) else None

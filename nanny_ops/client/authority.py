@@ -1,4 +1,4 @@
-"""Whose certificates a client accepts."""
+"""The certificate authorities that a client trusts."""
 
 import ssl
 
@@ -8,7 +8,7 @@ from nanny_ops.errors import SettingsError
 def context(anchors: str = "") -> ssl.SSLContext:
     """Return a client context that trusts the ``anchors`` (PEM), or without any the system's authorities.
 
-    Raises SettingsError where they are no certificates.
+    Raises SettingsError if they are not certificates.
     """
     try:
         made = ssl.create_default_context(cadata=anchors or None)

@@ -1,4 +1,4 @@
-"""What the calls about each noun are written with."""
+"""Shared code of the client's API methods."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
@@ -10,12 +10,12 @@ from nanny_ops.errors import NotFound
 from nanny_ops.machine.light_httpx import httpx
 
 T = TypeVar("T")
-#: Rows asked for at once.
+#: Page size.
 PAGE = 200
 
 
 class Calls(ABC):
-    """The base of each noun's calls; :class:`nanny_ops.client.Client` is all of them, and says how one is sent."""
+    """Base class of the per-resource mixins; :class:`nanny_ops.client.Client` combines them and sends the requests."""
 
     @abstractmethod
     def _send(
@@ -40,13 +40,13 @@ class Calls(ABC):
         return decode(answer)
 
     def _object(self, method: str, path: str) -> dict[str, Any]:
-        """Send a request that may be repeated, and return the object that it is answered with."""
+        """Send an idempotent request and return the response's JSON object."""
         found: dict[str, Any] = decode(self._send(method, path, repeatable=True))
         return found
 
 
 def segment(text: str) -> str:
-    """Return an id or a name as one part of a path, in which nothing leads to another (RFC 3986, 3.3).
+    """Return an ID or name escaped as a single path segment (RFC 3986, 3.3).
 
     Raises NotFound for an empty one and for dots, which would change the path.
     """

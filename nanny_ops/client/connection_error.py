@@ -1,4 +1,4 @@
-"""Why a control plane does not answer as one, in words that say what to do; it is asked once more to find out."""
+"""Explain connection failures with a hint on how to fix them; probes the server once more to find the cause."""
 
 import socket
 import ssl
@@ -10,22 +10,22 @@ from nanny_ops.machine.light_httpx import httpx
 
 Cause = TypeVar("Cause", bound=BaseException)
 
-#: Seconds for each question to the server.
+#: Timeout of each probe in seconds.
 PATIENCE = 3.0
 BAD_REQUEST = 400
-#: How people, and agents, come to trust a private authority.
+#: Hints on trusting a private CA, for users and for agents.
 TRUST = "Name its authority with --ca-file or NANNY_CA_FILE, or look at it with 'nanny-ops login --trust'."
 AGENT_TRUST = "Name its authority with --ca-file or NANNY_AGENT_CA_FILE, or its own SHA-256 with --pin-sha256."
-#: Errors behind an error that are looked at.
+#: Maximum depth of exception causes to inspect.
 DEEPEST = 8
 #: Codes of X509_verify_cert(3): for another host name or address; not valid yet, or no more.
 OTHER_NAME, WRONG_TIME = (62, 64), (9, 10)
 
 
 def diagnosis(url: str, error: BaseException | None, trust: str = TRUST) -> NannyError | None:
-    """Return what a broken connection is about: its certificate, or http and https confused; None for anything else.
+    """Explain a failed connection caused by its certificate or an http/https mix-up; None for other causes.
 
-    ``trust`` says how an unknown authority is made known. The server is asked only where there was a connection.
+    ``trust`` is the hint for an unknown CA. The server is probed only if a connection was established.
     """
     if (refused := _behind(error, ssl.SSLCertVerificationError)) is not None:
         return Unreachable(_about_certificate(url, refused, trust), explained=True)
@@ -43,7 +43,7 @@ def explained(url: str, error: Unreachable) -> Unreachable:
 
 
 def misunderstood(url: str, answer: httpx.Response) -> NannyError | None:
-    """Return that an address speaks https where its answer to http says so, as nginx does; None for other answers."""
+    """Return a hint to use https if the response to an http request says so, as nginx's does; otherwise None."""
     is_page = not answer.headers.get("content-type", "").startswith("application/json")
     return _https_spoken(url) if url.startswith("http:") and answer.status_code == BAD_REQUEST and is_page else None
 
@@ -90,7 +90,7 @@ def _plain_hint(url: str) -> str:
 
 
 def _behind(error: BaseException | None, kind: type[Cause]) -> Cause | None:
-    """Return the error of a kind that has led to this one."""
+    """Return the exception of the given type among this one's causes."""
     for _ in range(DEEPEST):
         if error is None or isinstance(error, kind):
             return error

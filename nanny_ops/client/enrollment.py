@@ -1,4 +1,4 @@
-"""The client's calls about one's own session, and about machines that wait to be let in."""
+"""The client's calls about one's own session, and about machines awaiting approval."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ class EnrollmentCalls(Calls):
     """Calls of :class:`nanny_ops.client.Client` for a code that a machine shows, and about its own token."""
 
     def me(self) -> dict[str, Any]:
-        """Show the account for which the token speaks. Raises Unauthorized."""
+        """Show the token's account. Raises Unauthorized."""
         found: dict[str, Any] = self._json(self._send("GET", "/api/auth/me", repeatable=True))
         return found
 
@@ -18,13 +18,13 @@ class EnrollmentCalls(Calls):
         self._send("POST", "/api/auth/logout")
 
     def waiting(self, code: str) -> dict[str, Any]:
-        """Show what a machine claims that shows this code. Raises NotFound, Conflict, Forbidden."""
+        """Show the details of the machine that requested this code. Raises NotFound, Conflict, Forbidden."""
         found: dict[str, Any] = self._json(
             self._send("GET", "/api/auth/device", query={"user_code": code}, repeatable=True)
         )
         return found
 
     def decide(self, code: str, *, allow: bool, team: str = "") -> None:
-        """Let the machine with this code in, or turn it down. Raises NotFound, Conflict, Forbidden."""
+        """Approve or deny the machine with this code. Raises NotFound, Conflict, Forbidden."""
         body = {"action": "authorize" if allow else "deny", "user_code": code}
         self._send("POST", "/api/auth", body=body | ({"team_id": team} if allow and team else {}))

@@ -18,7 +18,7 @@ class FleetCalls(Calls):
     _http: httpx.Client
 
     def upkeep(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
-        """List how hosts and guests are kept; filters are state, support, security and restart."""
+        """List the patch status of hosts and guests; filters are state, support, security and restart."""
         return list(self._every("/api/upkeep", filters, limit))
 
     def inventory(self, noun: InventoryNoun, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
@@ -26,7 +26,7 @@ class FleetCalls(Calls):
         return list(self._every(f"/api/proxmox/{noun}", filters, limit))
 
     def inventory_item(self, noun: InventoryNoun, key: str) -> dict[str, Any]:
-        """Show one of them with everything that was reported of it. Raises NotFound."""
+        """Show one inventory item with everything reported about it. Raises NotFound."""
         return self._object("GET", f"/api/proxmox/{noun}/{segment(key)}")
 
     def usage_history(

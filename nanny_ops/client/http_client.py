@@ -52,9 +52,9 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.light_httpx import httpx
 
-#: Seconds for one try: to connect, and between two pieces of an answer.
+#: Connect and read timeouts of one attempt, in seconds.
 CONNECT, PIECE = 10.0, 30.0
-#: Tries of a request that may be repeated without harm, and the longest pause between two, in seconds.
+#: Attempts of an idempotent request, and the longest delay between them in seconds.
 TRIES, LONGEST_PAUSE = 4, 8.0
 
 
@@ -84,7 +84,7 @@ class Client(
     WindowCalls,
     WatchCalls,
 ):
-    """Speaks for one person. Use it in a ``with`` statement, or call :meth:`close`."""
+    """An API client for one user. Use it in a ``with`` statement, or call :meth:`close`."""
 
     def __init__(
         self,
@@ -98,10 +98,10 @@ class Client(
         sleep: Callable[[float], None] = time.sleep,
         jitter: Callable[[], float] = random.random,
     ) -> None:
-        """Take the address and a token; ``transport`` replaces the network. Raises SettingsError for a bad address.
+        """Create a client for a URL and token; ``transport`` replaces the network. Raises SettingsError for a bad URL.
 
-        With a ``team`` everything is about that one alone. ``authority`` is the PEM of who signs the control plane's
-        certificate, if the system does not know them; ``renewal`` sends the token and renews it.
+        ``team`` limits all requests to that team. ``authority`` is the PEM of the control plane's CA, if the system
+        does not trust it; ``renewal`` sends the token and renews it.
         """
         self.url = _checked(url)
         self._sleep, self._jitter = sleep, jitter
@@ -133,7 +133,7 @@ class Client(
         self._http.close()
 
     def login(self, email: str, password: str) -> tuple[str, str]:
-        """Sign in; return the token, and what renews it, empty of an older control plane. Raises LoginFailed."""
+        """Sign in; return the token and the refresh token (empty from an older control plane). Raises LoginFailed."""
         try:
             answer = self._send("POST", "/api/auth/login", body={"email": email, "password": password})
         except Unauthorized as error:
@@ -143,9 +143,9 @@ class Client(
         return body["access_token"], body.get("refresh_token", "")
 
     def ids(self, place: str, beginning: str = "") -> Iterator[str]:
-        """Yield the ids of what is listed at an address below ``/api``, such as ``patches``.
+        """Yield the IDs listed at a path below ``/api``, such as ``patches``.
 
-        Lists that can be long hold only those that begin so; of others, and of an older control plane, all come.
+        Long lists are filtered by the prefix; other lists, and older control planes, return all IDs.
         """
         if place == "signing-keys":
             yield from (key.key_id for key in self.signing_keys())
@@ -155,7 +155,7 @@ class Client(
             yield row["agent_id" if place == "agents" else "id"]
 
     def rows(self, path: str, limit: int = PAGE, **filters: str) -> Iterator[dict[str, Any]]:
-        """Yield what a list of the API holds, as it is sent."""
+        """Yield the raw rows of an API list."""
         yield from self._every(path, filters, limit)
 
     def _every(self, path: str, filters: Mapping[str, str], limit: int) -> Iterator[dict[str, Any]]:
@@ -184,7 +184,7 @@ class Client(
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
     ) -> httpx.Response:
-        """Send a request, again after a broken connection, 429 or 503 if it may be repeated. Raises named errors."""
+        """Send a request; retry an idempotent one after a broken connection, 429 or 503. Raises NannyError."""
         tries = TRIES if repeatable else 1
         for attempt in range(tries):
             try:
@@ -220,7 +220,7 @@ def _headers(token: str, team: str) -> dict[str, str]:
 
 
 def is_loopback(host: str) -> bool:
-    """Return whether an address leads back to this machine."""
+    """Return whether a URL's host is a loopback address."""
     if host == "localhost":
         return True
     try:

@@ -1,16 +1,16 @@
-"""Modules that are loaded by their first use, so that a command pays only for what it needs."""
+"""Lazy imports, so that a command loads only what it uses."""
 
 import importlib
 from typing import Any
 
 
 class Later:
-    """A module that is imported when something is first taken from it."""
+    """A module that is imported on first attribute access."""
 
     def __init__(self, name: str) -> None:
-        """Take the module's full name."""
+        """Store the module's full name."""
         self._name = name
 
     def __getattr__(self, attribute: str) -> Any:
-        """Return what the module has under this name. Raises AttributeError."""
+        """Return the module's attribute. Raises AttributeError."""
         return getattr(importlib.import_module(self._name), attribute)

@@ -18,7 +18,7 @@ class OrderCalls(Calls):
     """What :class:`nanny_ops.client.Client` can do with orders of every kind."""
 
     def place_order(self, kind: str, request: Mapping[str, Any], *, key: str = "") -> wire_order.Order:
-        """Place an order; fields as in its kind's request. With a ``key`` it may be repeated without harm."""
+        """Place an order; fields as in its kind's request. With a ``key`` it is idempotent."""
         headers, body = ({"Idempotency-Key": key} if key else {}), {**request, "kind": kind}
         return self._order(self._send("POST", "/api/orders", body=body, headers=headers, repeatable=bool(key)))
 

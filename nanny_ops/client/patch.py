@@ -22,7 +22,7 @@ class PatchCalls(Calls):
     """What :class:`nanny_ops.client.Client` can do with patches."""
 
     def place_patch(self, order: Mapping[str, Any], *, key: str = "") -> wire_patch.PatchOperation:
-        """Order a dry run or an apply; fields as in PatchRequest. With a ``key`` it may be repeated without harm."""
+        """Order a dry run or an apply; fields as in PatchRequest. With a ``key`` it is idempotent."""
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/patches", body=dict(order), headers=headers, repeatable=bool(key))
         return self._record(wire_patch.PatchOperation, self._json(answer))
@@ -36,19 +36,22 @@ class PatchCalls(Calls):
         return self._record(wire_patch.PatchOperation, self._object("GET", f"/api/patches/{segment(operation_id)}"))
 
     def cancel_patch(self, operation_id: str) -> wire_patch.PatchOperation:
-        """Take an order back. Raises NotFound, Forbidden, Conflict when it has ended otherwise."""
+        """Cancel an order. Raises NotFound, Forbidden, Conflict when it has ended otherwise."""
         return self._record(
             wire_patch.PatchOperation, self._object("POST", f"/api/patches/{segment(operation_id)}/cancel")
         )
 
     def release_patch(self, operation_id: str) -> wire_patch.PatchOperation:
-        """Give an ended order's target to others. Raises NotFound, Forbidden, Conflict when it has not ended."""
+        """Release an ended order's target for other orders.
+
+        Raises NotFound, Forbidden, Conflict when it has not ended.
+        """
         return self._record(
             wire_patch.PatchOperation, self._object("POST", f"/api/patches/{segment(operation_id)}/release")
         )
 
     def place_batch(self, body: Mapping[str, Any], *, key: str = "") -> wire_batch.PatchBatch:
-        """Order a patch of all targets that fit; fields as in BatchRequest. Raises ValidationFailed, Forbidden."""
+        """Order a patch of all matching targets; fields as in BatchRequest. Raises ValidationFailed, Forbidden."""
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/patch-batches", body=dict(body), headers=headers, repeatable=bool(key))
         return self._record(wire_batch.PatchBatch, self._json(answer))
@@ -62,7 +65,7 @@ class PatchCalls(Calls):
         return self._record(wire_batch.PatchBatch, self._object("GET", f"/api/patch-batches/{segment(batch_id)}"))
 
     def cancel_batch(self, batch_id: str) -> wire_batch.PatchBatch:
-        """Take back what has not ended. Raises NotFound, Forbidden."""
+        """Cancel the batch's unfinished orders. Raises NotFound, Forbidden."""
         return self._record(
             wire_batch.PatchBatch, self._object("POST", f"/api/patch-batches/{segment(batch_id)}/cancel")
         )
@@ -87,12 +90,12 @@ class PatchCalls(Calls):
         )
 
     def remove_exception(self, key: str) -> wire_exception.PackageException:
-        """End an exception. Raises NotFound, Forbidden."""
+        """Remove an exception. Raises NotFound, Forbidden."""
         return self._record(
             wire_exception.PackageException, self._object("DELETE", f"/api/package-exceptions/{segment(key)}")
         )
 
     def output(self, operation_id: str, stream: Literal["stdout", "stderr"], offset: int = 0) -> bytes:
-        """Return what a script printed from a byte on; while it runs, what has come so far. Raises Forbidden."""
+        """Return a script's output from a byte offset; while it runs, the output so far. Raises Forbidden."""
         path = f"/api/patches/{segment(operation_id)}/{stream}"
         return self._send("GET", path, query={"offset": str(offset)}, repeatable=True).content

@@ -27,7 +27,7 @@ class PlaybookCalls(Calls):
         return list(self._every("/api/playbooks", {}, limit))
 
     def playbook(self, name: str) -> dict[str, Any]:
-        """Show a playbook with what it takes. Raises NotFound."""
+        """Show a playbook with its parameters. Raises NotFound."""
         found: dict[str, Any] = self._json(self._send("GET", f"/api/playbooks/{segment(name)}", repeatable=True))
         return found
 
@@ -54,21 +54,21 @@ class PlaybookCalls(Calls):
         )
 
     def cancel_playbook_run(self, run_id: str) -> wire_run.PlaybookRun:
-        """End a run. Raises NotFound, Forbidden, Conflict when it has ended."""
+        """Cancel a run. Raises NotFound, Forbidden, Conflict when it has ended."""
         return self._record(
             wire_run.PlaybookRun,
             self._json(self._send("POST", f"/api/playbook-runs/{segment(run_id)}/cancel", repeatable=True)),
         )
 
     def playbook_events(self, run_id: str, after: int = 0) -> list[dict[str, Any]]:
-        """Return the next events of a run behind a ``seq``, oldest first; none where there are no more."""
+        """Return a run's next events after a ``seq``, oldest first; empty if there are no more."""
         query = {"after": str(after), "limit": str(EVENTS)}
         path = f"/api/playbook-runs/{segment(run_id)}/events"
         found: list[dict[str, Any]] = self._json(self._send("GET", path, query=query, repeatable=True))["items"]
         return found
 
     def playbook_output(self, run_id: str, offset: int = 0) -> bytes:
-        """Return the next piece of what Ansible printed from a byte on. Raises Forbidden, NotFound."""
+        """Return the next chunk of Ansible's output from a byte offset. Raises Forbidden, NotFound."""
         path = f"/api/playbook-runs/{segment(run_id)}/output"
         found: bytes = self._send("GET", path, query={"offset": str(offset)}, repeatable=True).content
         return found

@@ -18,7 +18,7 @@ class RebootCalls(Calls):
     """What :class:`nanny_ops.client.Client` can do with reboots."""
 
     def place_reboot(self, order: Mapping[str, Any], *, key: str = "") -> wire_reboot.Reboot:
-        """Order a reboot; fields as in RebootRequest. With a ``key`` it may be repeated without harm."""
+        """Order a reboot; fields as in RebootRequest. With a ``key`` it is idempotent."""
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/reboots", body=dict(order), headers=headers, repeatable=bool(key))
         return self._record(wire_reboot.Reboot, self._json(answer))
@@ -32,5 +32,5 @@ class RebootCalls(Calls):
         return self._record(wire_reboot.Reboot, self._object("GET", f"/api/reboots/{segment(reboot_id)}"))
 
     def cancel_reboot(self, reboot_id: str) -> wire_reboot.Reboot:
-        """Take a reboot back. Raises NotFound, Forbidden, Conflict when it was acknowledged or has ended."""
+        """Cancel a reboot. Raises NotFound, Forbidden, Conflict when it was acknowledged or has ended."""
         return self._record(wire_reboot.Reboot, self._object("POST", f"/api/reboots/{segment(reboot_id)}/cancel"))

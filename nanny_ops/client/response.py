@@ -1,4 +1,4 @@
-"""Answers as wire records, also where another release of the control plane has sent them."""
+"""Decode responses as wire records, also from other releases of the control plane."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def record(kind: type[T], values: Any) -> T:
 
 
 def _build(kind: Any, value: Any) -> Any:
-    """Return a value as its type says, as far as it fits; texts, numbers and choices are taken as they are."""
+    """Convert a value to its type where possible; strings, numbers and choices are not validated."""
     if is_dataclass(kind) and isinstance(value, dict):
         hints = _hints(cast("type", kind))
         known = {

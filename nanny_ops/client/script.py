@@ -52,7 +52,7 @@ class ScriptCalls(Calls):
         return [self._record(wire_signature.SigningKeyEntry, row) for row in rows]
 
     def add_signing_key(self, public_key: str, name: str, team_id: str = "") -> wire_signature.SigningKeyEntry:
-        """Enter a public key. Raises ValidationFailed, Forbidden, Conflict."""
+        """Add a public key. Raises ValidationFailed, Forbidden, Conflict."""
         body = {"public_key": public_key, "name": name, "team_id": team_id}
         return self._record(
             wire_signature.SigningKeyEntry,
@@ -60,13 +60,13 @@ class ScriptCalls(Calls):
         )
 
     def retire_signing_key(self, key_id: str) -> wire_signature.SigningKeyEntry:
-        """End the trust in a key for ever. Raises NotFound, Forbidden, Conflict."""
+        """Retire a key permanently. Raises NotFound, Forbidden, Conflict."""
         return self._record(
             wire_signature.SigningKeyEntry, self._object("POST", f"/api/signing-keys/{segment(key_id)}/retire")
         )
 
     def endorse_signing_key(self, key_id: str, by: str, signature: str) -> wire_signature.SigningKeyEntry:
-        """Add one key's word for another. Raises NotFound, Forbidden, ValidationFailed."""
+        """Add one key's endorsement of another. Raises NotFound, Forbidden, ValidationFailed."""
         path, body = f"/api/signing-keys/{segment(key_id)}/endorsements", {"key_id": by, "signature": signature}
         return self._record(
             wire_signature.SigningKeyEntry, self._json(self._send("POST", path, body=body, repeatable=True))

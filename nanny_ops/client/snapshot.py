@@ -24,17 +24,20 @@ class SnapshotCalls(Calls):
         return [self._record(wire_snapshot.SnapshotRow, row) for row in self._every("/api/snapshots", filters, limit)]
 
     def snapshot(self, key: str) -> wire_snapshot.SnapshotRow:
-        """Show one. Raises NotFound."""
+        """Show one snapshot. Raises NotFound."""
         return self._record(
             wire_snapshot.SnapshotRow, self._json(self._send("GET", f"/api/snapshots/{segment(key)}", repeatable=True))
         )
 
     def prune(self, body: Mapping[str, Any]) -> wire_prune.Pruning:
-        """Order the removal of old ones; fields as in PruneRequest. Raises ValidationFailed, Forbidden, NotFound."""
+        """Order the removal of old snapshots; fields as in PruneRequest.
+
+        Raises ValidationFailed, Forbidden, NotFound.
+        """
         return self._record(wire_prune.Pruning, self._json(self._send("POST", "/api/prunes", body=dict(body))))
 
     def prune_order(self, prune_id: str) -> wire_prune.Prune:
-        """Show one order of a removal. Raises NotFound."""
+        """Show a prune order. Raises NotFound."""
         return self._record(
             wire_prune.Prune, self._json(self._send("GET", f"/api/prunes/{segment(prune_id)}", repeatable=True))
         )

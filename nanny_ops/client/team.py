@@ -21,15 +21,15 @@ class TeamCalls(Calls):
         return [self._record(wire.Team, row) for row in self._every("/api/teams", filters, limit)]
 
     def team(self, team: str) -> wire.TeamDetail:
-        """Show a team with how much belongs to it. Raises NotFound."""
+        """Show a team with counts of what it owns. Raises NotFound."""
         return self._record(wire.TeamDetail, self._team("GET", team))
 
     def add_team(self, name: str) -> wire.TeamDetail:
-        """Make a team. Raises Forbidden, ValidationFailed, Conflict."""
+        """Create a team. Raises Forbidden, ValidationFailed, Conflict."""
         return self._record(wire.TeamDetail, self._json(self._send("POST", "/api/teams", body={"name": name})))
 
     def rename_team(self, team: str, name: str) -> wire.TeamDetail:
-        """Give a team another name. Raises NotFound, Forbidden, ValidationFailed, Conflict."""
+        """Rename a team. Raises NotFound, Forbidden, ValidationFailed, Conflict."""
         return self._record(wire.TeamDetail, self._team("PATCH", team, body={"name": name}))
 
     def remove_team(self, team: str, *, purge: bool = False) -> wire.Team:
@@ -46,7 +46,7 @@ class TeamCalls(Calls):
         return self._record(wire.Member, self._team("PUT", team, f"/members/{segment(email)}", {"role": role}))
 
     def leave_team(self, team: str, email: str) -> wire.Member:
-        """Take an account out of a team. Raises NotFound, Forbidden, Conflict."""
+        """Remove an account from a team. Raises NotFound, Forbidden, Conflict."""
         answer = self._send("DELETE", f"/api/teams/{segment(team)}/members/{segment(email)}")
         return self._record(wire.Member, self._json(answer))
 
@@ -57,7 +57,7 @@ class TeamCalls(Calls):
         return self._record(wire.TeamKey, self._team("GET", team, "/ssh-key"))
 
     def move_agent(self, agent_id: str, team: str, *, cluster: bool = False) -> wire.AgentsMoved:
-        """Give an agent to another team. Raises NotFound, Forbidden, Conflict."""
+        """Move an agent to another team. Raises NotFound, Forbidden, Conflict."""
         path, body = f"/api/agents/{segment(agent_id)}/team", {"team_id": team, "cluster": cluster}
         return self._record(wire.AgentsMoved, self._json(self._send("PUT", path, body=body, repeatable=True)))
 

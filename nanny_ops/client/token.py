@@ -14,7 +14,7 @@ class TokenCalls(Calls):
     """What :class:`nanny_ops.client.Client` can do with tokens."""
 
     def add_token(self, noun: TokenNoun, body: Mapping[str, Any]) -> dict[str, Any]:
-        """Make a token; the answer holds its secret, this once. Raises ValidationFailed, Forbidden, NotFound."""
+        """Create a token; its secret is returned only this once. Raises ValidationFailed, Forbidden, NotFound."""
         made: dict[str, Any] = self._json(self._send("POST", f"/api/{noun}", body=dict(body)))
         return made
 
@@ -23,5 +23,5 @@ class TokenCalls(Calls):
         return list(self._every(f"/api/{noun}", {}, limit))
 
     def revoke_token(self, noun: TokenNoun, token_id: str) -> dict[str, Any]:
-        """End a token. Raises NotFound, Forbidden."""
+        """Revoke a token. Raises NotFound, Forbidden."""
         return self._object("POST", f"/api/{noun}/{segment(token_id)}/revoke")

@@ -57,7 +57,7 @@ class UpdateCalls(Calls):
         return self._fetch_record(wire_update.Update, "GET", f"/api/updates/{segment(update_id)}")
 
     def cancel_update(self, update_id: str) -> wire_update.Update:
-        """Take an update back. Raises NotFound, Forbidden, Conflict when it has begun or ended."""
+        """Cancel an update. Raises NotFound, Forbidden, Conflict when it has begun or ended."""
         return self._fetch_record(wire_update.Update, "POST", f"/api/updates/{segment(update_id)}/cancel")
 
     def _fetch_record(self, kind: type[T], method: str, path: str) -> T:

@@ -37,7 +37,7 @@ class UserCalls(Calls):
         return self.user(email).id, False
 
     def add_user(self, body: Mapping[str, Any]) -> wire.User:
-        """Make an account; fields as in UserRequest. Raises Conflict, Forbidden, ValidationFailed."""
+        """Create an account; fields as in UserRequest. Raises Conflict, Forbidden, ValidationFailed."""
         return self._record(wire.User, self._json(self._send("POST", "/api/users", body=dict(body))))
 
     def change_user(self, user_id: str, wanted: Mapping[str, Any]) -> wire.User:
@@ -46,7 +46,7 @@ class UserCalls(Calls):
         return self._record(wire.User, self._json(answer))
 
     def set_password(self, user_id: str, password: str, current: str = "") -> bool:
-        """Give another password; one's own needs the ``current`` one. Return whether it was another one before.
+        """Set a password; changing one's own needs the ``current`` one. Return whether it changed.
 
         Raises NotFound, Forbidden, ValidationFailed.
         """

@@ -1,4 +1,4 @@
-"""The client's calls that follow something to its end, across connections that break."""
+"""The client's calls that follow events to the end, reconnecting as needed."""
 
 import json
 import time
@@ -21,11 +21,11 @@ else:
 StreamNoun = Literal["orders", "patches", "patch-batches", "reboots", "updates", "playbook-runs"]
 #: An event's name and its data; an empty name where for a while only heartbeats came.
 Event = tuple[str, dict[str, Any]]
-#: Seconds without an event after which that is reported; a heartbeat may come a little early.
+#: Seconds without an event after which idleness is reported; a heartbeat may come slightly early.
 QUIET = HEARTBEAT - 1
-#: Tries in a row that bring no event, and the longest pause between two, in seconds.
+#: Consecutive attempts without an event, and the longest delay between them in seconds.
 STREAM_TRIES, STREAM_PAUSE = 20, 30.0
-#: Seconds to connect; and the answer to a reader that has had the last event.
+#: Connect timeout in seconds, and the status sent to a reader that already has the last event.
 CONNECT, NOTHING_MORE = 10.0, 204
 #: An event that only says that a stream is open.
 GREETING = "connect"

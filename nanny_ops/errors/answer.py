@@ -96,7 +96,7 @@ class PasswordRequired(Unauthorized):
 
     @property
     def headers(self) -> dict[str, str]:
-        """Return the challenge at which calendar programs ask for a password."""
+        """Return the challenge that makes calendar programs prompt for a password."""
         return {"WWW-Authenticate": 'Basic realm="nanny-ops"'}
 
 

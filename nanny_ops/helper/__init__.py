@@ -1,1 +1,1 @@
-"""The root side of the agent: starts, watches, ends and deletes jobs, and checks everything that it is asked."""
+"""The agent's privileged helper: starts, watches, stops and deletes jobs as root, and validates every request."""

@@ -1,16 +1,16 @@
-"""The socket that systemd listens on and hands over when it starts this process (sd_listen_fds(3), by hand)."""
+"""Socket activation: the listening socket passed by systemd (sd_listen_fds(3), without libsystemd)."""
 
 import socket
 from collections.abc import MutableMapping
 
 from nanny_ops.errors import SettingsError
 
-#: The number of the first file that is handed over.
+#: The first file descriptor that systemd passes.
 FIRST = 3
 
 
 def listener(environ: MutableMapping[str, str], pid: int, first: int = FIRST) -> socket.socket:
-    """Return the socket and take its words out of the environment, which jobs inherit. Raises SettingsError."""
+    """Return the socket and remove its variables from the environment, which jobs inherit. Raises SettingsError."""
     named, count = environ.pop("LISTEN_PID", ""), environ.pop("LISTEN_FDS", "")
     environ.pop("LISTEN_FDNAMES", None)
     if named != str(pid) or count != "1":

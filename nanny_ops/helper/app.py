@@ -1,6 +1,6 @@
-"""The command ``nanny-agent-helper``: started by its socket as root, ends when nobody asks.
+"""The command ``nanny-agent-helper``: socket-activated, runs as root, exits when idle.
 
-Exit codes: 0 nobody asked any more, 2 a setting or the start is wrong.
+Exit codes: 0 idle, 2 invalid setting or invocation.
 """
 
 import argparse
@@ -29,12 +29,12 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.protocol.clock import now
 
 log = logging.getLogger(__name__)
-#: Seconds before a helper that cannot start ends: its socket starts the next at once for as long as somebody waits.
+#: Seconds to wait before exiting after a failed start: the socket restarts the helper at once while a client waits.
 DAMPING = 5.0
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """Return the command line; everything else stands in a file that only root may write."""
+    """Return the argument parser; all other settings are in a file that only root may write."""
     text = "The privileged helper of nanny-agent; its socket starts it."
     parser = argparse.ArgumentParser(prog="nanny-agent-helper", description=text, allow_abbrev=False)
     parser.add_argument("--version", action="version", version=f"nanny-agent-helper {nanny_ops.__version__}")
@@ -56,7 +56,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def serve(config: Path | None, environ: MutableMapping[str, str], pause: Callable[[float], None] = time.sleep) -> None:
-    """Put the parts together and serve until idle. Raises SettingsError."""
+    """Create the components and serve until idle. Raises SettingsError."""
     with listener(environ, os.getpid()) as socket:
         try:
             settings = load(config)

@@ -1,7 +1,7 @@
-"""Whether a job may be begun: its shape, the owner's policy, and the signatures of its script.
+"""Authorize a job: validate its fields, the owner's policy, and the signatures of its script.
 
-The daemon has checked all this before; an attacker may control it since. Files are read anew for each job, so that a
-change by the owner takes effect at once.
+The daemon has already checked all this, but may be compromised. Files are read again for each job, so that the owner's
+changes take effect immediately.
 """
 
 import hashlib
@@ -47,13 +47,13 @@ from nanny_ops.protocol.release import is_version
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, SigningKey, decode, release_message, script_message
 from nanny_ops.protocol.snapshot import PREFIX
 
-#: Numbers that Proxmox VE gives to guests.
+#: Valid guest IDs in Proxmox VE.
 LEAST_VMID, LARGEST_VMID = 100, 999_999_999
-#: Words of an argument list, bytes of one (the kernel takes no longer one) and of all.
+#: Maximum number of arguments, bytes per argument (the kernel's limit), and bytes in total.
 MOST_WORDS, LONGEST_WORD, WORDS_CAP = 2200, 128 * 1024 - 1, 384 * 1024
-#: Scripts around the script of one job.
+#: Maximum number of hooks per job.
 MOST_HOOKS = 16
-#: Characters of the reason for a reboot.
+#: Maximum length of the reason for a reboot.
 LONGEST_REASON = 1024
 #: The line with which a script says that it changes nothing when its first argument is --dry-run.
 DRY_RUN_MARK = b"# nanny-ops: dry-run"
@@ -63,13 +63,13 @@ _SNAPSHOT = re.compile(rf"{PREFIX}[A-Za-z0-9_-]{{1,34}}")
 
 
 def check_id(job_id: str) -> None:
-    """Refuse what could be anything but the name of one folder. Raises VerbRefused."""
+    """Refuse an ID that is not a plain directory name. Raises VerbRefused."""
     if not _ID.fullmatch(job_id):
         raise _refusal("A job's id has 1 to 128 letters, digits, '_', '-' and '.', and begins with a letter or digit.")
 
 
 def check_shape(job: Job) -> None:
-    """Refuse a job that no honest daemon would send. Raises VerbRefused."""
+    """Refuse a malformed job, which only a compromised daemon would send. Raises VerbRefused."""
     check_id(job.job_id)
     if not _CLAIM.fullmatch(job.claim):
         raise _refusal("The claim is malformed.")
@@ -131,9 +131,9 @@ def _check_words(argv: list[str]) -> None:
 
 
 def _demand_dry(job: ScriptJob) -> None:
-    """Refuse a dry run where nothing may be changed, unless the signed script supports it. Raises VerbRefused.
+    """Refuse a dry run while changes are forbidden, unless the signed script supports it. Raises VerbRefused.
 
-    A script that does not know --dry-run would change things, and a guest that is started is changed, too.
+    A script that ignores --dry-run would make changes, and starting a guest is a change too.
     """
     if DRY_RUN_MARK not in job.script.split(b"\n"):
         line = DRY_RUN_MARK.decode()

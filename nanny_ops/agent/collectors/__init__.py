@@ -1,4 +1,4 @@
-"""Everything that an agent reads on an interval."""
+"""Collectors: the data that an agent reads periodically."""
 
 from typing import ClassVar, Protocol
 
@@ -9,23 +9,23 @@ from nanny_ops.agent.spool import Reading
 
 
 class Collector(Protocol):
-    """Reads one thing."""
+    """Collects one kind of data."""
 
     name: ClassVar[str]
-    #: The setting that holds the seconds between two readings.
+    #: Name of the setting with the interval in seconds.
     interval: ClassVar[str]
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to read."""
+        """Store the context."""
 
     def renew(self, context: Context) -> None:
         """Switch to another policy and report it in full with the next reading."""
 
     async def collect(self) -> list[Reading]:
-        """Return what was read, in an order that can be sent as it is. Raises MachineError."""
+        """Return the readings in the order in which they must be sent. Raises MachineError."""
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
-        """Send what needs an answer; return what may be sent whenever there is a way."""
+        """Send the readings that need a response; return the rest, which may be queued."""
 
 
 COLLECTORS: tuple[type[Collector], ...] = (Metrics, Proxmox)

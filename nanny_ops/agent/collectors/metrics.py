@@ -16,18 +16,18 @@ from nanny_ops.protocol.metrics import SystemMetrics
 from nanny_ops.protocol.policy import PolicyReport
 
 PATH = "/api/agent"
-#: Readings after which the policy is reported again: it seldom changes, and may hold thousands of words.
+#: The policy is reported again after this many readings: it rarely changes and may have thousands of entries.
 POLICY_EVERY = 10
 
 
 class Metrics:
-    """Reads the host."""
+    """Collects host metrics."""
 
     name: ClassVar[str] = "metrics"
     interval: ClassVar[str] = "metrics_interval"
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to read."""
+        """Store the context."""
         self._machine, self._now, self._agent_id = context.machine, context.now, context.agent_id
         self._policy, self._policy_file, self._readings = context.policy, context.policy_file, 0
 
@@ -52,10 +52,10 @@ class Metrics:
         return [Reading(path=PATH, body=msgspec.json.encode(reading))]
 
     def _due_policy(self) -> PolicyReport | None:
-        """Return the policy as this agent judges by it, with the first reading and some later ones."""
+        """Return the effective policy with the first reading and periodically afterwards."""
         self._readings += 1
         return policy.report(self._policy, self._policy_file) if self._readings % POLICY_EVERY == 1 else None
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
-        """Return everything: a reading of the host needs no answer."""
+        """Return all readings: host metrics need no response."""
         return readings

@@ -1,4 +1,4 @@
-"""What Proxmox VE says of its cluster, its nodes and its guests: one report per cycle, of what has changed."""
+"""Collect the cluster, nodes and guests of Proxmox VE: one report of changes per cycle."""
 
 import logging
 from collections.abc import Iterator
@@ -16,26 +16,26 @@ from nanny_ops.protocol.inventory import BODIES, InventoryAnswer
 log = logging.getLogger(__name__)
 PATH = "/api/proxmox/"
 INVENTORY = PATH + "inventory"
-#: Bytes of bodies and usage in one report; the control plane takes 1 MiB in all.
+#: Maximum bytes of bodies and usage per report; the control plane accepts 1 MiB in total.
 PART = 512 * 1024
-#: How often one report is offered in its cycle; the next cycle reports again whatever did not arrive.
+#: Attempts per report and cycle; the next cycle resends whatever did not arrive.
 TRIES = 3
-#: Usage of this many cycles is kept while the control plane is away: a day of them.
+#: Cycles of usage data kept while the control plane is unreachable: one day.
 KEPT = 288
-#: Cycles for which a control plane that does not know the one report is reported in the guide's four.
+#: Cycles for which the four legacy reports are sent to a control plane that lacks the inventory report.
 GUIDE = 12
 _NO_SUCH_ADDRESS = frozenset({404, 405, 501})
 _SPLIT = ("lxc", "qemu", "usage")
 
 
 class Proxmox:
-    """Reads one Proxmox VE API; does nothing where there is none to read."""
+    """Reads one Proxmox VE API; does nothing if none is configured."""
 
     name: ClassVar[str] = "proxmox"
     interval: ClassVar[str] = "proxmox_interval"
 
     def __init__(self, context: Context) -> None:
-        """Keep the means to read and to send; each response determines the next report."""
+        """Create the reader; each response determines the next report."""
         self._machine, self._access = context.machine, context.proxmox
         self._client, self._now, self._note = context.client, context.now, context.proxmox_read
         self._said = InventoryAnswer(reports_cluster=True)
@@ -47,12 +47,12 @@ class Proxmox:
         self._doubtful = False
 
     def renew(self, context: Context) -> None:
-        """Ask again, with the next reading, what the API token may see."""
+        """Check the API token's permissions again at the next reading."""
         del context
         self._doubtful = True
 
     async def collect(self) -> list[Reading]:
-        """Return the reports of one reading, the guide's where that is what the control plane knows.
+        """Return the reports of one reading, in the legacy format if the control plane needs it.
 
         Raises ProxmoxError.
         """
@@ -81,10 +81,10 @@ class Proxmox:
         return [Reading(path=INVENTORY, body=msgspec.json.encode(part)) for part in parts(self._found.values, self._at)]
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
-        """Send the reports of the last reading, whose answers say what the next one is about.
+        """Send the reports of the last reading; the responses set the scope of the next one.
 
-        Nodes that an answer names for the first time are read and told at once, in one reading more. Returns what is
-        left for the report sender. Raises ProxmoxError where that reading fails.
+        Nodes newly assigned by a response are read and reported immediately, in one extra reading. Returns the rest for
+        the report sender. Raises ProxmoxError if the extra reading fails.
         """
         left = await self._send(readings)
         if not set(self._said.speaks_for) - set(self._spoke_for):
@@ -117,13 +117,13 @@ class Proxmox:
         return singles(found.values) if whole else []
 
     def _usage(self, values: dict[str, Any], at: str) -> Reading:
-        """Return what cannot be read again later; the rest is reported again by the next cycle."""
+        """Return the usage data, which cannot be read again later; the next cycle resends the rest."""
         kept = {name: values[name] for name in ("node", "usage", "node_usage") if name in values}
         body = msgspec.json.encode({"at": at, **kept})
         return Reading(path=INVENTORY, body=body, subject=f"inventory/{self._cycle % KEPT}")
 
     def _log(self, found: ProxmoxReading) -> None:
-        """Log each problem once, until it has gone."""
+        """Log each problem once until it is resolved."""
         self._note(" ".join(found.problems), partial=bool(found.problems) and answers(found.values))
         for problem in found.problems:
             if problem not in self._problems:
@@ -132,13 +132,13 @@ class Proxmox:
 
 
 def answers(values: dict[str, Any]) -> bool:
-    """Return whether Proxmox VE has accepted the token and shows it something."""
+    """Return whether Proxmox VE accepted the token and returned any data."""
     states = {fact["section"]: fact["state"] for fact in values.get("facts", ()) if not fact["object"]}
     return states.get("resources") == "ok" and states.get("rights") != "forbidden"
 
 
 def parts(values: dict[str, Any], at: str) -> Iterator[dict[str, Any]]:
-    """Split one reading into reports that stand by themselves; all but bodies and usage is in the first."""
+    """Split a reading into self-contained reports; the first has everything except further bodies and usage."""
     part: dict[str, Any] = {"at": at, **{name: value for name, value in values.items() if name not in _SPLIT}}
     size = 0
     for name in _SPLIT:
@@ -153,7 +153,7 @@ def parts(values: dict[str, Any], at: str) -> Iterator[dict[str, Any]]:
 
 
 def singles(values: dict[str, Any]) -> list[Reading]:
-    """Return the guide's reports: the cluster, its nodes, then the guests."""
+    """Return the legacy per-object reports: the cluster, its nodes, then the guests."""
     clusters = [values["cluster"]] if values.get("cluster") is not None else []
     return [
         *(_single("cluster", "cluster_name", cluster) for cluster in clusters),

@@ -22,19 +22,19 @@ class Operation(Protocol):
     acknowledged: ClassVar[bool]
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to work."""
+        """Store the context."""
 
     def target(self, order: Order) -> str:
         """Return the target of the order. Raises Refused."""
 
     async def carry_out(self, order: Order, session: OrderSession) -> Finding:
-        """Do it, or find it again after a restart. Raises Refused, Withdrawn and NannyError."""
+        """Run the order, or reattach to it after a restart. Raises Refused, Withdrawn and NannyError."""
 
     async def deliver(self, order: Order, finding: Finding) -> None:
-        """Report the result. Raises Rejected when that is refused for good."""
+        """Report the result. Raises Rejected if it is permanently refused."""
 
     async def tidy(self, order_id: str) -> None:
-        """Remove what is left of a delivered order."""
+        """Clean up after the result was delivered."""
 
 
 OPERATIONS: tuple[type[Operation], ...] = (Patch, Investigate, Reboot, Update, Prune, Restart, Drain)

@@ -1,4 +1,4 @@
-"""Patches: fetch the script, verify it, have it run once, and upload its result."""
+"""Patches: fetch the script, verify it, run it once, and upload its result."""
 
 import hashlib
 import logging
@@ -25,12 +25,12 @@ from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, SNAPSHOT_KEEP, Hook
 from nanny_ops.protocol.probe import STATELESS
 
 log = logging.getLogger(__name__)
-#: Seconds for the steps around a script but its hooks, and for a backup or snapshot and the way back to it.
+#: Seconds allowed for the steps around a script except hooks, and for a backup or snapshot and its rollback.
 STEPS, PROTECTION = 3600, 12 * 3600
-#: Bytes of each output that are sent after the whole was too large for the control plane.
+#: Bytes sent of each output after the control plane refused the full result as too large.
 SHORT = 256 * 1024
 REASON_CAP, PACKAGES_CAP = 4096, 50_000
-#: Refusals that a smaller result may escape.
+#: Statuses after which a smaller result may be accepted.
 _TRIMMABLE = frozenset({400, 413, 422})
 
 
@@ -43,13 +43,13 @@ class Patch(JobOperation[PatchRecord]):
     may_run_elsewhere = True
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to work."""
+        """Store the context."""
         super().__init__(context)
         self._scripts = Scripts(context.client, context.trust, context.policy)
         self._offline_scripts = replace(self._scripts, kept=context.offline_scripts)
 
     def check_policy(self, order: Order) -> None:
-        """Refuse what may not begin now; it does not wait: nobody expects it to begin by itself some hours later.
+        """Refuse an order that may not start now; it does not wait, since a start hours later would be unexpected.
 
         Mode, target and scripts are checked as each script is fetched.
         """
@@ -81,22 +81,22 @@ class Patch(JobOperation[PatchRecord]):
         )
 
     def amend(self, job: Job, order: Order) -> Job:
-        """Return the job with the exclusions that the control plane named when it was asked to begin."""
+        """Return the job with the exclusions that the control plane sent when granting the start."""
         assert isinstance(job, ScriptJob)  # noqa: S101  as prepared
         return replace(job, argv=_argv(convert_record(order, PatchRecord)))
 
     def extra_seconds(self, record: PatchRecord) -> int:
-        """Return the seconds that a job may take around its script, at most."""
+        """Return the maximum seconds that a job may take in addition to its script."""
         if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
             return 0
         protection = PROTECTION if record.protect != "none" else 0
         return record.bake_seconds + sum(hook.timeout_seconds for hook in record.hooks) + STEPS + protection
 
     async def deliver(self, order: Order, finding: Finding) -> None:
-        """Upload the result; what is too large is sent in part. Raises Rejected, Unreachable.
+        """Upload the result, truncated if it is too large. Raises Rejected, Unreachable.
 
-        A result that is still refused, be it by a proxy with a smaller limit, arrives without its outputs and packages:
-        what the order came to is never lost over them.
+        If it is still refused, for example by a proxy with a lower limit, it is sent without outputs and packages, so
+        that the outcome is never lost.
         """
         try:
             await self._upload(order, finding, cap=0)
@@ -122,7 +122,7 @@ class Patch(JobOperation[PatchRecord]):
         await self._client.request("POST", path, parts=parts)
 
     def result(self, order: Order, finding: Finding, *, cut: bool = False) -> ResultMetadata:
-        """Return the part of a result that is no output; ``cut`` says that the outputs were shortened to be sent."""
+        """Return the result without the outputs; ``cut`` means that they were truncated for sending."""
         return ResultMetadata(
             operation_id=order.id,
             success=finding.success,
@@ -160,9 +160,9 @@ def _bare(finding: Finding, error: Rejected) -> Finding:
 
 
 async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed: bool) -> Plan | None:
-    """Return the plan of an order, None for a dry run with nothing around it. Raises Refused, Unreachable.
+    """Return an order's plan, or None for a dry run without extra steps. Raises Refused, Unreachable.
 
-    ``signed`` says that scripts are signed here; a command that nobody has signed is no way around that.
+    ``signed`` means that this machine requires signed scripts; unsigned probe commands are then refused too.
     """
     if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
         return None

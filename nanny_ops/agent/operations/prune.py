@@ -1,4 +1,4 @@
-"""Removals of snapshots that our orders made, each snapshot with its own result."""
+"""Remove snapshots created by orders, with one result per snapshot."""
 
 from typing import ClassVar
 

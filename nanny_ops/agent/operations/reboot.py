@@ -1,4 +1,4 @@
-"""Reboots of this host and its guests; done only when the target has another boot marker than before."""
+"""Reboot this host or its guests; a reboot is complete only when the target's boot marker has changed."""
 
 from typing import ClassVar
 

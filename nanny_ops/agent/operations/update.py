@@ -1,7 +1,7 @@
 """Updates of the agent: fetch a release, install it beside this version, switch, and report which version runs.
 
-The old version begins it, and whichever runs after the switch ends it: both share the spool, and the folder of the
-trial says how it went.
+The old version starts the update, and the version that runs after the switch finishes it. They share the spool, and the
+trial directory records the result.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ from nanny_ops.protocol.operation import Kind, Outcome, Status
 from nanny_ops.protocol.update import REASON_CAP, UpdateRecord, UpdateResult
 
 log = logging.getLogger(__name__)
-#: What is aimed at; a patch never waits for it.
+#: The target of updates; distinct from those of patches, so a patch never waits for an update.
 TARGET = "agent"
 #: Seconds between two checks of a version on trial, and checks after which the agent stops waiting for it.
 POLL, LOOKS = 2.0, 450
@@ -43,7 +43,7 @@ class Update:
     acknowledged: ClassVar[bool] = True
 
     def __init__(self, context: Context) -> None:
-        """Take what is needed to work."""
+        """Store the context."""
         self._client, self._machine, self._policy = context.client, context.machine, context.policy
         self._trust, self._now, self._sleep = context.trust, context.now, context.sleep
         self._process = context.process
@@ -54,7 +54,10 @@ class Update:
         return TARGET
 
     async def carry_out(self, order: Order, session: OrderSession) -> Finding:
-        """Make the release run, or find out what became of it. Raises Refused, Withdrawn, Deferred, MachineError."""
+        """Install and start the release, or determine the result of an earlier attempt.
+
+        Raises Refused, Withdrawn, Deferred, MachineError.
+        """
         record, state = convert_record(order, UpdateRecord), await self._machine.do(LookUpdate())
         if state.order_id == order.id:
             if not session.order.claim and state.claim:  # begun from here before the spool was lost
@@ -76,7 +79,7 @@ class Update:
             return await self._see(record, state, session)
 
     async def _judge(self, record: UpdateRecord, state: UpdateState) -> Finding | None:
-        """Refuse what may not begin; a finding means that there is nothing to do."""
+        """Refuse an update that may not start; return a finding if there is nothing to do."""
         forbidden = self._policy.refuses_operation(UPDATE, HOST) or self._policy.mistimed(self._now(), dry_run=False)
         if forbidden or state.owner:
             raise Refused(Outcome.REFUSED, forbidden or state.owner)
@@ -123,7 +126,10 @@ class Update:
         return state
 
     async def _see(self, record: UpdateRecord, state: UpdateState, session: OrderSession) -> Finding:
-        """Return the result of a switch; an old version that still runs ends, so that the new one can start."""
+        """Return the result of a switch.
+
+        If the old version is still running, it exits so that the new one can start.
+        """
         for _ in range(LOOKS):
             state = await self._machine.do(LookUpdate())
             if state.phase is UpdatePhase.CONFIRMED and state.order_id == record.id:
@@ -144,7 +150,7 @@ class Update:
         raise MachineError("The new version is on trial for a long time.")
 
     async def deliver(self, order: Order, finding: Finding) -> None:
-        """Report what it came to. Raises Rejected, Unreachable."""
+        """Report the result. Raises Rejected, Unreachable."""
         result = UpdateResult(
             outcome=finding.outcome,
             reason=finding.reason[:REASON_CAP],
@@ -157,7 +163,7 @@ class Update:
             await self._machine.do(EndUpdate(order_id=order.id, failed=str(order.record.get("sha256", ""))))
 
     async def tidy(self, order_id: str) -> None:
-        """Forget the trial. Raises MachineError."""
+        """Delete the trial's state. Raises MachineError."""
         await self._machine.do(EndUpdate(order_id=order_id))
 
     def _archive(self, record: UpdateRecord) -> Path:
@@ -165,7 +171,7 @@ class Update:
 
 
 async def _own(order: Order, session: OrderSession) -> None:
-    """Make sure that what is marked as begun was not begun by another machine of this name."""
+    """Check that an order marked as started was not started by another machine with this identity."""
     if order.state is State.STARTED:
         raise Refused(Outcome.UNKNOWN, "The switch was begun, and nothing on this machine shows what became of it.")
     await session.begin()
