@@ -40,7 +40,7 @@ MORE = {
     "dry runs": "/api/patches?mode=dry-run",
 }
 #: What a list cannot do without.
-NEEDED = {"/api/packages": "?name=package-0"}
+NEEDED = {"/api/packages": "?name=package-0", "/api/corpus/search": "?q=disk+full"}
 ORDER = {"order": {"mode": "dry-run"}, "select": {"ranges": ["100-199"]}}
 
 
