@@ -23,5 +23,5 @@ class AgentCalls(Calls):
         return self._object("POST", f"/api/agents/{segment(agent_id)}/revoke")
 
     def resume_agent(self, agent_id: str) -> dict[str, Any]:
-        """End the rest of an agent's node. Raises NotFound, Forbidden."""
+        """Resume an agent's paused node. Raises NotFound, Forbidden."""
         return self._object("POST", f"/api/agents/{segment(agent_id)}/resume")

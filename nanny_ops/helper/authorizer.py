@@ -143,7 +143,7 @@ def _demand_dry(job: ScriptJob) -> None:
 
 
 def check_update(verb: StageUpdate | SwitchUpdate | ConfirmUpdate | EndUpdate) -> None:
-    """Refuse what would be kept beside the versions and is of no bounded shape. Raises VerbRefused."""
+    """Refuse malformed or unbounded values that would be stored with the installed versions. Raises VerbRefused."""
     check_id(verb.order_id)
     if isinstance(verb, StageUpdate | SwitchUpdate):
         if not _CLAIM.fullmatch(verb.claim):
@@ -165,7 +165,7 @@ def _check_prune(job: PruneJob) -> None:
 
 @dataclass(frozen=True)
 class Authorizer:
-    """Knows where the owner's files lie, and the time."""
+    """Authorizes requests against the owner's files and the current time."""
 
     policy_file: Path
     keyring: Keyring
@@ -173,7 +173,7 @@ class Authorizer:
     verify: Verify = signature.verify
 
     def authorize(self, job: Job) -> Job:
-        """Return the job, a script's with the signatures that count here. Raises VerbRefused, with an outcome."""
+        """Return the job, for a script with only its valid signatures. Raises VerbRefused, with an outcome."""
         check_shape(job)
         if isinstance(job, ScriptJob):
             return self._authorize_script(job)
@@ -215,7 +215,7 @@ class Authorizer:
         return bool(policy.mistimed(self.now(), dry_run=False))
 
     def authorize_release(self, order: StageUpdate) -> StageUpdate:
-        """Return the order with the signatures that count here. Raises VerbRefused, with the order's outcome."""
+        """Return the order with only its valid signatures. Raises VerbRefused, with the order's outcome."""
         check_update(order)
         try:
             policy = self.policy()
@@ -232,12 +232,12 @@ class Authorizer:
         return replace(order, signatures=good, threshold=policy.threshold)
 
     def permit_switch(self, verb: SwitchUpdate) -> None:
-        """Refuse a version that the owner does not let begin now, installed or not. Raises VerbRefused."""
+        """Refuse a version, installed or not, that the policy does not allow to start now. Raises VerbRefused."""
         check_update(verb)
         self._permit(UPDATE, HOST)
 
     def _permit(self, operation: str, target: str) -> None:
-        """Refuse what the owner does not allow on a target, or not now. Raises VerbRefused."""
+        """Check that the policy allows this on the target now. Raises VerbRefused."""
         try:
             policy = self.policy()
         except SettingsError as error:
@@ -246,7 +246,7 @@ class Authorizer:
             raise _refusal(forbidden)
 
     def policy(self) -> Policy:
-        """Return the owner's policy as it is now; without a file only looking is allowed. Raises SettingsError."""
+        """Return the owner's current policy; without a file, only read-only work is allowed. Raises SettingsError."""
         if not self.policy_file.exists():
             return READING
         file_ownership.demand(self.policy_file)
@@ -267,7 +267,7 @@ class Authorizer:
         return replace(request, targets=allowed.targets, commands=allowed.commands)
 
     def describe(self) -> HelperFacts:
-        """Return the policy and keys in effect, and why nothing would be started if that is so."""
+        """Return the policy and keys in effect, and the reason if no job could start."""
         policy, keys, problem = None, list[str](), ""
         try:
             policy = self.policy()
@@ -287,7 +287,7 @@ class Authorizer:
         )
 
     def learn(self, offered: Sequence[SigningKey]) -> KeysLearned:
-        """Take new keys as far as those that count vouch for them. Raises VerbRefused, MachineError."""
+        """Accept new keys that trusted keys endorse. Raises VerbRefused, MachineError."""
         try:
             return KeysLearned(keys=sorted(self.keyring.learn(offered, self.policy())))
         except SettingsError as error:

@@ -1,4 +1,4 @@
-"""The closed catalogue of verbs, and which part of the helper carries each out."""
+"""The fixed set of verbs, and their dispatch within the helper."""
 
 import logging
 from functools import partial
@@ -35,14 +35,14 @@ log = logging.getLogger(__name__)
 
 
 class Catalogue:
-    """Carries out verbs; may be called from many threads."""
+    """Executes verbs; thread-safe."""
 
     def __init__(self, authorizer: Authorizer, jobs: JobVerbs, uid: int = 0) -> None:
-        """Take the parts, and the user whose release archives are accepted."""
+        """Store the components, and the user whose release archives are accepted."""
         self._authorizer, self._jobs, self._uid = authorizer, jobs, uid
 
     def do(self, verb: HelperVerb | UpdateVerb) -> HelperAnswer | UpdateState:
-        """Carry out one verb; blocks. Raises VerbRefused, MachineError."""
+        """Execute one verb; blocks. Raises VerbRefused, MachineError."""
         match verb:
             case StartJob() | GetJob() | CancelJob() | DeleteJob():
                 return self._jobs.do(verb)

@@ -1,4 +1,4 @@
-"""Jobs that were begun and deleted: none of them is started a second time."""
+"""Jobs that were started and then deleted, recorded so that none is started twice."""
 
 import os
 import threading
@@ -6,23 +6,23 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError
 
-#: Ids remembered; the oldest go.
+#: Maximum number of IDs; the oldest are dropped.
 CAP = 10_000
 
 
 class CompletedJobs:
-    """A file of ids, one a line, replaced whole."""
+    """A file with one ID per line, replaced atomically."""
 
     def __init__(self, path: Path, cap: int = CAP) -> None:
-        """Name the file; nothing is read yet."""
+        """Store the path without reading the file."""
         self._path, self._cap, self._lock = path, cap, threading.Lock()
 
     def __contains__(self, job_id: str) -> bool:
-        """Return whether a job was noted. Raises MachineError where that cannot be known."""
+        """Return whether a job is recorded. Raises MachineError if the file cannot be read."""
         return job_id in self._read()
 
     def add(self, job_id: str) -> None:
-        """Note a job; it is on the disk afterwards. Raises MachineError."""
+        """Record a job and sync it to disk. Raises MachineError."""
         with self._lock:
             known = self._read()
             if job_id not in known:

@@ -1,4 +1,4 @@
-"""Files that the helper believes: nobody but root, or the user it runs as, can have written or replaced them."""
+"""Check that only root or the helper's own user can write or replace the files that it trusts."""
 
 import errno
 import os
@@ -8,14 +8,14 @@ from pathlib import Path
 
 from nanny_ops.errors import SettingsError
 
-#: Links on the way to a file, at most, as the kernel has it.
+#: Maximum number of symlinks in a path, as in the kernel.
 MOST_LINKS = 40
 
 
 def demand(path: Path) -> None:
-    """Refuse a path that others may change, or one of whose folders they may. Raises SettingsError.
+    """Refuse a path if other users can modify it or one of its parent directories. Raises SettingsError.
 
-    A link on the way is a file like others: whoever may replace it chooses what is believed.
+    Symlinks in the path are checked too: a user who can replace one controls which file is read.
     """
     try:
         way = list(_way(path))
@@ -26,7 +26,7 @@ def demand(path: Path) -> None:
 
 
 def make_folder(folder: Path) -> None:
-    """Make the helper's folder, which all may go through and nobody may list, or refuse one that others may change.
+    """Create the helper's directory, traversable but not listable by others; refuse one that others can modify.
 
     Raises SettingsError.
     """
@@ -40,7 +40,7 @@ def make_folder(folder: Path) -> None:
 
 
 def _way(path: Path) -> Iterator[Path]:
-    """Walk from / to a path as the kernel does, with each link, folder and file on the way. Raises OSError."""
+    """Resolve a path from / as the kernel does, with each symlink, directory and file in it. Raises OSError."""
     here, left, links = Path("/"), list(path.absolute().parts[1:]), 0
     yield here
     while left:

@@ -1,4 +1,4 @@
-"""Start, watch, end and delete jobs for the daemon: each is judged by the owner's policy and started once."""
+"""Start, watch, stop and delete jobs for the daemon: each is checked against the policy and started once."""
 
 import logging
 import threading
@@ -16,15 +16,15 @@ from nanny_ops.machine.perform_job import perform_job
 from nanny_ops.machine.verbs import DeleteJob, GetJob, Job, JobPhase, JobState, JobVerb, StartJob
 
 log = logging.getLogger(__name__)
-#: Jobs whose folders are there; each may hold two outputs.
+#: Maximum number of job directories; each may hold two outputs.
 MOST_JOBS = 256
-#: Locks between which jobs are shared out: one job's verbs wait for each other, and hardly ever another's.
+#: Number of striped locks: verbs of one job are serialized and rarely wait for another job's.
 LOCKS = 64
 _OVER = frozenset({JobPhase.DONE, JobPhase.LOST})
 
 
 class JobVerbs:
-    """Carries out verbs on the jobs below one folder; may be called from many threads."""
+    """Executes verbs on the jobs in one directory; thread-safe."""
 
     def __init__(
         self,
@@ -34,13 +34,13 @@ class JobVerbs:
         gid: int,
         perform: Callable[..., JobState] = perform_job,
     ) -> None:
-        """Take what decides, what remembers, and the group that may read outputs."""
+        """Store the authorizer, the record of completed jobs, and the group that may read outputs."""
         self._jobs_dir, self._authorizer, self._completed, self._gid = jobs_dir, authorizer, completed, gid
         self._perform = perform
         self._locks = tuple(threading.Lock() for _ in range(LOCKS))
 
     def do(self, verb: JobVerb) -> JobState:
-        """Carry out one verb; blocks. Raises VerbRefused, MachineError."""
+        """Execute one verb; blocks. Raises VerbRefused, MachineError."""
         job_id = verb.job_id
         check_id(job_id)
         try:
@@ -63,7 +63,7 @@ class JobVerbs:
         return self._perform(verb, jobs_dir=self._jobs_dir)
 
     def _start(self, job: Job, state: JobState) -> JobState:
-        """Start a job, unless it was begun before: a running one needs no second judgement."""
+        """Start a job unless it was already started; a running job is not authorized again."""
         if state.phase not in (JobPhase.ABSENT, JobPhase.READY):
             return state
         if job.job_id in self._completed:

@@ -1,7 +1,7 @@
-"""The keys whose signatures count as root: the owner's file, or else what was pinned at registration and learned since.
+"""The keys that root trusts: those in the owner's file, or else those pinned at registration and added since.
 
-Only root writes either. What the daemon hands over is taken by the word of keys that count already, and by no other; a
-key that is reported as retired goes without one, since that only narrows what may run.
+Only root writes either. A key offered by the daemon is accepted only if already trusted keys endorse it. A key reported
+as retired is removed without endorsement, since that only narrows what may run.
 """
 
 import logging
@@ -21,31 +21,31 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.signature import MOST_KEYS, SIGNATURE_SIZE, SigningKey, decode
 
 log = logging.getLogger(__name__)
-#: Where the keys that count stand.
+#: The source of the trusted keys.
 FILE, REGISTRATION, NOWHERE = "file", "registration", "nowhere"
 
 Verify = Callable[[VerifySignature], SignatureCheck]
 
 
 class Keyring:
-    """Knows where keys stand; files are read anew each time, so that what the owner writes holds at once."""
+    """Provides the trusted keys; files are read each time, so that the owner's changes apply immediately."""
 
     def __init__(
         self, owners_file: Path, pinned_file: Path, now: Callable[[], datetime], verify: Verify = signature.verify
     ) -> None:
-        """Name the owner's file and the one that registration writes."""
+        """Store the paths of the owner's file and of the one that registration writes."""
         self._owners_file, self._pinned, self._now, self._verify = owners_file, PinnedKeys(pinned_file), now, verify
         self._lock = threading.Lock()
 
     @property
     def source(self) -> str:
-        """Return where the keys that count stand."""
+        """Return the source of the trusted keys."""
         if self._owners_file.exists():
             return FILE
         return REGISTRATION if self._pinned.path.exists() else NOWHERE
 
     def trusted(self, policy: Policy) -> dict[str, TrustedKey]:
-        """Return the keys that count, by name. Raises SettingsError, and VerbRefused where none was ever named."""
+        """Return the trusted keys by name. Raises SettingsError, and VerbRefused if none was ever configured."""
         if self.source == NOWHERE:
             raise VerbRefused(
                 f"{self._owners_file} names no keys and this machine was not registered by root, "

@@ -1,4 +1,4 @@
-"""What the daemon may read of a job: its two outputs, by name, and nothing else."""
+"""Give the daemon read access to a job's two outputs, by name, and to nothing else."""
 
 import os
 from pathlib import Path
@@ -7,7 +7,7 @@ _WAY, _OUTPUT = 0o710, 0o640
 
 
 def share(jobs_dir: Path, job_id: str, gid: int) -> None:
-    """Let a group read a job's outputs, also after a start that was cut short. Raises OSError."""
+    """Let a group read a job's outputs, even after an interrupted start. Raises OSError."""
     folder = jobs_dir / job_id
     for path, mode in ((jobs_dir, _WAY), (folder, _WAY), (folder / "stdout", _OUTPUT), (folder / "stderr", _OUTPUT)):
         _open_to(path, mode, gid)

@@ -12,7 +12,7 @@ _CREDENTIALS = struct.Struct("3i")
 
 @dataclass(frozen=True)
 class Peer:
-    """The process that connected, as it was when it did."""
+    """The peer process at the time of connecting."""
 
     pid: int
     uid: int
@@ -21,7 +21,7 @@ class Peer:
 
 @dataclass(frozen=True)
 class Allowed:
-    """The one user whose verbs are carried out, besides root, who needs no helper; ``gid`` may read outputs."""
+    """The only user allowed to send verbs besides root, who needs no helper; ``gid`` may read outputs."""
 
     uid: int
     gid: int
@@ -32,13 +32,13 @@ class Allowed:
 
 
 def peer_of(connection: socket.socket) -> Peer:
-    """Return who connected."""
+    """Return the credentials of the connected peer."""
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     return Peer(*_CREDENTIALS.unpack(raw))
 
 
 def allowed(user: str) -> Allowed:
-    """Return who may ask, by name or number. Raises SettingsError for a user that is not there."""
+    """Look up the allowed user by name or UID. Raises SettingsError for an unknown user."""
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
     except KeyError as error:

@@ -1,4 +1,4 @@
-"""The socket's loop: a verb for each connection, each in a thread, until nobody has asked for a while."""
+"""The accept loop: one verb and one thread per connection, until the idle timeout."""
 
 import logging
 import socket
@@ -13,11 +13,11 @@ from nanny_ops.machine.update_verbs import UpdateState, UpdateVerb
 from nanny_ops.machine.verbs import HelperAnswer, HelperVerb
 
 log = logging.getLogger(__name__)
-#: Verbs under way at once; one connection more is turned away.
+#: Maximum concurrent verbs; further connections are refused.
 ROOM = 16
-#: Seconds in which a verb must have arrived whole, and its answer been taken.
+#: Timeout in seconds for receiving a whole verb, and for sending its reply.
 PATIENCE = 10.0
-#: Seconds without a verb after which a replaced helper ends: the daemon of the other version needs five to start.
+#: Idle seconds after which a replaced helper exits: the other version's daemon needs five to start.
 SOON = 1.0
 
 
@@ -37,9 +37,9 @@ class Server:
         clock: Callable[[], float] = time.monotonic,
         replaced: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Take what carries verbs out and who may ask; ``idle`` and ``patience`` are seconds.
+        """Store the verb handler and the allowed user; ``idle`` and ``patience`` are seconds.
 
-        ``replaced`` returns whether another version is to serve from now on.
+        ``replaced`` returns whether another version should serve from now on.
         """
         self._replaced = replaced
         self._listener, self._do, self._permits, self._peer_of = listener, do, permits, peer_of
@@ -47,10 +47,10 @@ class Server:
         self._room, self._busy, self._lock = room, 0, threading.Lock()
 
     def serve(self) -> None:
-        """Serve until nothing was under way for ``idle`` seconds, or a second where it was replaced.
+        """Serve until idle for ``idle`` seconds, or for one second once replaced.
 
-        The caller closes the listener. A connection that comes while this ends waits in the listener's queue, for
-        which systemd starts a new process.
+        The caller closes the listener. A connection that arrives during shutdown waits in the backlog, and systemd
+        starts a new process for it.
         """
         quiet_since = self._clock()
         self._listener.settimeout(min(self._idle, 1.0))
@@ -64,7 +64,7 @@ class Server:
                 quiet_since = self._clock()
 
     def _welcome(self, connection: socket.socket) -> bool:
-        """Check who connects, before a byte is read; False for those that are turned away."""
+        """Check the peer before reading anything; return False if it is refused."""
         peer = self._peer_of(connection)
         reason = "" if self._permits(peer) else "this user may not ask"
         with self._lock:
@@ -90,9 +90,9 @@ class Server:
                 self._busy -= 1
 
     def _reply(self, connection: socket.socket, peer: Peer) -> bytes:
-        """Return the answer as it travels, nothing for an agent of an earlier version, which then asks again.
+        """Return the encoded reply, or nothing for an agent of an earlier version, which then retries.
 
-        One that is too large to travel is answered by that.
+        A reply that is too large is replaced by an error.
         """
         answer = self._answer(connection, peer)
         if isinstance(answer, HelperAway):
@@ -125,7 +125,7 @@ class Server:
         return self._exactly(connection, size, ends)
 
     def _exactly(self, connection: socket.socket, size: int, ends: float) -> bytes:
-        """Read so many bytes, all before one moment: who sends a byte now and then gains no time by it."""
+        """Read exactly this many bytes before one deadline, which a slow sender cannot extend."""
         found = bytearray()
         while len(found) < size:
             left = ends - self._clock()

@@ -98,7 +98,7 @@ class Settings:
 
 
 def load(path: Path | None) -> Settings:
-    """Read the file, or without one the default file where it is there. Raises SettingsError."""
+    """Read the given file, or else the default file if it exists. Raises SettingsError."""
     table = _table(path or DEFAULT_FILE, must_exist=path is not None)
     rows = {row.key: row for row in SETTINGS}
     for key in table:

@@ -1,1 +1,1 @@
-"""The only floor that touches Linux and Proxmox VE."""
+"""The only layer that accesses Linux and Proxmox VE."""

@@ -10,7 +10,7 @@ _VIRTUAL = re.compile(
     r"|veth|vethernet|tap|fwbr|fwpr|fwln|vnet",
     re.IGNORECASE,
 )
-#: Bridges named ``br-`` and anything but the 12 hex digits that Docker takes may be a person's own.
+#: Bridges named ``br-*`` may be user-defined, unless the suffix is Docker's 12 hex digits.
 _OWN_BRIDGE = re.compile(r"br-(?![0-9a-f]{12}$)")
 #: Interfaces of VPNs and other tunnels, on Linux and Windows; only members of the same VPN reach their addresses.
 _TUNNEL = re.compile(
@@ -46,7 +46,7 @@ def is_virtual(name: str) -> bool:
 
 
 def is_own_bridge(name: str) -> bool:
-    """Return whether a virtual interface may be a bridge that a person has made over a network card."""
+    """Return whether a virtual interface may be a user-defined bridge on a network card."""
     return _OWN_BRIDGE.match(name) is not None
 
 

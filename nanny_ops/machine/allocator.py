@@ -1,19 +1,19 @@
-"""The C library's heap: kept small in a process that lives for months and reads in many threads."""
+"""Keep the C library's heap small in a long-running process that reads in many threads."""
 
 import ctypes
 
 #: ``mallopt``'s names for its parameters (mallopt(3)).
 _TRIM_THRESHOLD, _ARENA_MAX = -1, -8
-#: Bytes at the heap's top that may lie unused before they are given back.
+#: Unused bytes allowed at the top of the heap before they are returned to the system.
 UNUSED = 64 * 1024
 
 
 def keep_small() -> bool:
-    """Let all threads share one heap that gives back what it does not use; return whether the C library can.
+    """Make all threads share one heap that releases unused memory; return whether the C library supports it.
 
-    By default each thread gets a heap of its own, and what a reading of a large cluster has used stays: 5 MiB of an
-    agent that sees a thousand guests. The price is a lock that Python's own lock makes idle. Only glibc knows these
-    settings. Call it before the first thread is started.
+    By default each thread gets its own heap, which keeps the memory used to read a large cluster: 5 MiB for a thousand
+    guests. The cost is a lock, which the GIL leaves uncontended. Only glibc has these settings. Call this before
+    starting the first thread.
     """
     try:
         mallopt = ctypes.CDLL(None).mallopt

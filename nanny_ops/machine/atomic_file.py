@@ -1,4 +1,4 @@
-"""A small file that is there whole or not at all: mode 0600, on the disk before it is used."""
+"""Atomic replacement of a small file: mode 0600, synced to disk before it is used."""
 
 import os
 import tempfile
@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def replace(path: Path, content: bytes) -> None:
-    """Put ``content`` in the place of the file by one rename. Raises OSError, and then leaves what was there."""
+    """Replace the file with ``content`` by one rename. Raises OSError, leaving the old file intact."""
     handle, name = tempfile.mkstemp(prefix=f".{path.stem}-", dir=path.parent)  # mkstemp's mode is 0600
     try:
         with os.fdopen(handle, "wb") as file:
@@ -21,7 +21,7 @@ def replace(path: Path, content: bytes) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Wait until what a folder lists is on the disk. Raises OSError."""
+    """Sync a directory's entries to disk. Raises OSError."""
     handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)

@@ -1,17 +1,17 @@
-"""Which run of this machine it is: another one after each restart, and the same in every sandbox."""
+"""Identify the current boot of this machine: different after each restart, and the same in every sandbox."""
 
 import os
 from pathlib import Path
 
-#: Seconds after the kernel's start from which on a first process is that of a container.
+#: A PID 1 that started at least this many seconds after the kernel belongs to a container.
 LATE = 30.0
 
 
 def identity(root: Path = Path("/")) -> str:
     """Return an identifier of this boot, empty if there is none.
 
-    A container has its host's boot id, or one that its manager has laid over the file and that a sandbox of systemd
-    takes away again. What is its own, and seen alike from everywhere, is the start of its first process.
+    A container has its host's boot ID, or one that its manager mounted over the file and that a systemd sandbox hides
+    again. Only the start time of its PID 1 is its own and the same everywhere.
     """
     ticks = started(root, 1)
     if ticks.isdigit() and int(ticks) > LATE * os.sysconf("SC_CLK_TCK"):
@@ -23,7 +23,7 @@ def identity(root: Path = Path("/")) -> str:
 
 
 def started(root: Path, pid: int) -> str:
-    """Return when a process began, in the kernel's ticks since its start; empty if the process is gone."""
+    """Return a process's start time in clock ticks since boot; empty if the process is gone."""
     try:
         stat = (root / f"proc/{pid}/stat").read_text("utf-8", "replace")
     except (FileNotFoundError, NotADirectoryError, ProcessLookupError):

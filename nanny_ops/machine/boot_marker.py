@@ -1,7 +1,7 @@
-"""Which life of a target this is: a mark that no other start of the same target has.
+"""Boot markers: values that are unique to one boot of a target.
 
-Of a host it is the kernel's boot id. Of a container it is when its first process began, in the kernel's ticks, with the
-host's boot id; of a virtual machine the same of its QEMU process, which ``qm reboot`` ends and starts anew.
+For a host it is the kernel's boot ID. For a container it is the start time of its PID 1 in clock ticks, with the host's
+boot ID. For a VM it is the same for its QEMU process, which ``qm reboot`` restarts.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,13 +14,13 @@ from nanny_ops.protocol.package_list import plain
 
 HOST, LXC, QEMU = "host", "lxc", "qemu"
 Run = Callable[..., Done]
-#: Seconds for one look into a container; a frozen one never answers.
+#: Timeout in seconds for querying a container; a frozen one never responds.
 LOOK = 30.0
 _BOOT_ID = Path("proc/sys/kernel/random/boot_id")
 
 
 def mark(kind: str, vmid: int | None, *, run: Run, environ: Mapping[str, str], root: Path = Path("/")) -> str:
-    """Return the mark of a running target. Raises VerbRefused where it does not run or is not here, MachineError."""
+    """Return a running target's marker. Raises VerbRefused if it is stopped or not on this node, MachineError."""
     boot = (root / _BOOT_ID).read_text().strip()
     if kind == HOST:
         return boot
@@ -59,7 +59,7 @@ def _of_machine(vmid: int | None, root: Path) -> str:
 
 
 def _start(stat: str) -> str:
-    """Return when a process began, the 22nd word of its stat. Raises MachineError."""
+    """Return a process's start time, field 22 of its stat file. Raises MachineError."""
     words = stat.rpartition(")")[2].split()
     if len(words) < 20 or not words[19].isdigit():
         raise MachineError("The start of the target's first process cannot be read.")

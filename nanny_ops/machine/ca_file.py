@@ -1,4 +1,4 @@
-"""Whom a file of certificates trusts, as Linux or Windows has saved it."""
+"""Load trusted certificates from a CA file saved on Linux or Windows."""
 
 import ssl
 from pathlib import Path
@@ -7,9 +7,9 @@ from nanny_ops.protocol import text_file
 
 
 def make_context(ca_file: str = "") -> ssl.SSLContext:
-    """Return a client's context that trusts the CAs of a file alone, of the system where none is given.
+    """Return a client context that trusts only the file's CAs, or the system's if no file is given.
 
-    Raises OSError, of which ssl.SSLError for a file without certificates is one.
+    Raises OSError, including ssl.SSLError for a file without certificates.
     """
     content = Path(ca_file).read_bytes() if ca_file else b""
     readable = text_file.pem(content)

@@ -6,10 +6,10 @@ busybox.
 
 NEEDED = "cat head mkfifo mv setsid sha256sum sleep tail tee timeout tr wc"
 
-#: Arguments: folder. A planted link or folder of somebody else makes mkdir fail.
+#: Arguments: folder. mkdir fails if another user has planted a link or folder there.
 PREPARE = 'rm -rf -- "$1" && mkdir -m 0700 -- "$1"'
 
-#: What the line on stderr begins with that says why HAND_OVER has not run the script.
+#: Prefix of the stderr line that says why HAND_OVER did not run the script.
 HANDED = "nanny-script "
 
 _NEED = f"""
@@ -19,7 +19,7 @@ for need in {NEEDED}; do
 done
 """
 
-#: Arguments: script, interpreter, the program that ``env`` looks up or nothing. Prints words and values.
+#: Arguments: script, interpreter, the program that ``env`` looks up or nothing. Prints keys and values.
 VERIFY = (
     _NEED
     + """
@@ -29,8 +29,8 @@ if [ -x "$2" ] && { [ -z "$3" ] || command -v "$3" >/dev/null; }; then echo "int
 """
 )
 
-#: Arguments: folder, and what VERIFY takes after the script, which is read from stdin: one call instead of three,
-#: as each ``pct`` costs most of a second of CPU. Prints what VERIFY does.
+#: Arguments: folder, and what VERIFY takes after the script, which is read from stdin: one call instead of three, as
+#: each ``pct`` costs most of a second of CPU. Prints the same as VERIFY.
 RECEIVE = f"""{_NEED}
 [ -z "$lacks" ] || exit 0
 umask 077
@@ -42,11 +42,11 @@ set -- "$1/script" "$2" "$3"
 #: Arguments: SUPERVISE, folder, seconds, command. A background child is never a group leader, so setsid does not fork.
 LAUNCH = 'setsid sh -c "$@" & wait $!'
 
-#: Arguments (from $0 on): folder, seconds, command. The output goes through named pipes, because a service that the
-#: script has started would otherwise hold the stdout of ``pct exec`` for ever: two seconds after the script's end the
-#: readers are ended. They keep a copy in files, of 64 MiB at most (bash counts double), and go on when nobody listens
-#: any more, so that a script lives on without its ``pct exec``; its exit code is in ``code``, there once it is whole.
-#: The numbers of this session and of the two readers are written down for HALT.
+#: Arguments (from $0 on): folder, seconds, command. Output goes through named pipes, because a service started by the
+#: script would otherwise keep the stdout of ``pct exec`` open forever; the readers are killed two seconds after the
+#: script ends. They copy up to 64 MiB to files (twice that under bash) and continue when the caller is gone, so that a
+#: script survives its ``pct exec``. The exit code is written atomically to ``code``. The IDs of this session and of the
+#: two readers are recorded for HALT.
 SUPERVISE = """
 folder=$0 limit=$1
 shift
@@ -70,8 +70,8 @@ exit "$code"
 """
 
 #: Arguments: folder, interpreter, the program that ``env`` looks up or nothing, the script's SHA-256, SUPERVISE,
-#: seconds, command. The script is read from stdin, verified and run, all in one call. What keeps it from being run is
-#: said in one line on stderr, and the exit code is NO_PIPES then.
+#: seconds, command. The script is read from stdin, verified and run, all in one call. If it cannot be run, the reason
+#: is printed in one line on stderr and the exit code is NO_PIPES.
 HAND_OVER = f"""
 no() {{ echo "{HANDED}$*" >&2; exit 125; }}
 for need in {NEEDED}; do command -v "$need" >/dev/null || no lacks "$need"; done
@@ -103,7 +103,7 @@ if [ -r "$1/code" ]; then echo ended; elif alive "$1"; then echo running; else e
 """
 )
 
-#: Arguments: folder, bytes of stdout and of stderr that are known. Prints the rest as it grows, and ends as the script.
+#: Arguments: folder, bytes of stdout and stderr already read. Follows the rest, and exits with the script's exit code.
 FOLLOW = (
     ALIVE
     + """
@@ -126,7 +126,7 @@ done
 #: The exit code of SUPERVISE where it could not make its named pipes; nothing has run then.
 NO_PIPES = 125
 
-#: Arguments: folder. Ends every process of the script's session, gently first; services have sessions of their own.
+#: Arguments: folder. Kills all processes in the script's session, SIGTERM first; services have their own sessions.
 HALT = """
 [ -r "$1/pid" ] && read -r leader out err <"$1/pid" || exit 0
 members() {

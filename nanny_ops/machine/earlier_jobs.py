@@ -1,6 +1,6 @@
-"""Take over reboots and removals of snapshots that versions up to 0.1 began, in folders of their own beside the jobs.
+"""Adopt reboots and snapshot removals started by versions up to 0.1, which used separate directories.
 
-Their processes may still be at work, with the code of then; what they leave becomes a job like any other.
+Their processes may still be running the old code; their files are converted to ordinary jobs.
 """
 
 import json
@@ -19,7 +19,7 @@ REBOOTS, PRUNES = "reboots", "prunes"
 
 
 def adopt(jobs_dir: Path, job_id: str) -> JobState | None:
-    """Make a job of what an earlier version has begun; return its state only while a process of then is at work.
+    """Convert an earlier version's work to a job; return its state only while the old process is running.
 
     Raises ValidationFailed, MachineError, OSError.
     """
@@ -37,7 +37,7 @@ def adopt(jobs_dir: Path, job_id: str) -> JobState | None:
 
 
 def _adopt_reboot(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
-    """Take over a reboot that was begun; one that was only prepared may be begun again."""
+    """Adopt a started reboot; one that was only prepared may be started again."""
     if not (old / "started").exists():
         return
     result = _read(old / "result.json") or {}
@@ -48,7 +48,7 @@ def _adopt_reboot(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
 
 
 def _adopt_prune(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
-    """Take over a removal: what is left of it is done by a new process, as removing twice does no harm."""
+    """Adopt a snapshot removal; a new process does the rest, since removal is idempotent."""
     result = _read(old / "result.json") or {}
     job = msgspec.convert(_renamed(kept["order"], "prune_id"), PruneJob)
     removals = [Removal(**removal) for removal in result.get("removals", ())]
@@ -60,7 +60,7 @@ def _adopt_prune(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
 
 
 def _renamed(order: dict[str, Any], key: str) -> dict[str, Any]:
-    """Return the fields of an order by the names that jobs have; of a host's reboot the kind was ``host``."""
+    """Return an order's fields under their names in jobs; a host reboot had the kind ``host``."""
     rest = {name: value for name, value in order.items() if name not in (key, "kind")}
     return {**rest, "job_id": order[key], "guest": "qemu" if order["kind"] == "qemu" else "lxc"}
 

@@ -1,8 +1,8 @@
-"""Have a job's supervisor forked by a process that has read all its code, instead of paying for a Python each time.
+"""Fork job supervisors from a preloaded process, to avoid starting Python for each job.
 
-:mod:`nanny_ops.machine.fork_server` is that process. The first job that wants one begins it; it listens in a folder
-that only its user may enter, and the name of its socket identifies its version. Where systemd carries jobs, those of
-guests share its unit, as what they do there counts for the guest; a job of the host has a unit of its own.
+That process is :mod:`nanny_ops.machine.fork_server`, started by the first job that needs it. It listens in a directory
+that only its user may enter, and its socket name identifies its version. Under systemd, jobs in guests share its unit,
+since their resource use is charged to the guest; a job on the host gets its own unit.
 """
 
 import contextlib
@@ -21,18 +21,18 @@ from nanny_ops.machine import launcher as carriers
 from nanny_ops.machine.launcher import LAUNCH, Carrier
 from nanny_ops.machine.run import Done
 
-#: Seconds for an answer, which waits for the job's lock.
+#: Timeout in seconds for the reply, which is sent once the job's lock is held.
 ANSWER = 20.0
-#: Where the server of a folder of jobs listens: beside it.
+#: The server's socket directory, next to the jobs directory.
 FOLDER = "supervisors"
-#: Seconds between two looks whether somebody else has begun a server by now.
+#: Seconds between checks whether another process has started a server.
 PAUSE = 0.05
 
 
 def carry(directory: Path, seal: str, carrier: Carrier | None = None) -> Done:
-    """Start a job's supervisor, forked where that can be; else as the machine's carrier does. Raises ProgramMissing.
+    """Start a job's supervisor by forking if possible, else with the machine's launcher. Raises ProgramMissing.
 
-    Asking twice is safe: a supervisor that finds the job's lock held gives way.
+    Calling it twice is safe: a supervisor exits if the job's lock is already held.
     """
     chosen = carrier or carriers.choose()
     if chosen is carriers.transient and not _is_of_guest(directory):
@@ -46,7 +46,7 @@ def carry(directory: Path, seal: str, carrier: Carrier | None = None) -> Done:
 
 
 def ask(folder: Path, directory: Path, seal: str, environ: Mapping[str, str]) -> int | None:
-    """Have a job's supervisor forked; return its exit code for who begins it, None where no server answers."""
+    """Request a forked supervisor; return the exit code of its start, or None if no server responds."""
     request = json.dumps({"directory": str(directory), "seal": seal, "environ": dict(environ)}).encode()
     try:
         with inside(folder) as place, socket.socket(socket.AF_UNIX) as wire:
@@ -62,7 +62,7 @@ def ask(folder: Path, directory: Path, seal: str, environ: Mapping[str, str]) ->
 
 @contextlib.contextmanager
 def inside(folder: Path) -> Iterator[str]:
-    """Yield a short name of a folder that is ours alone: a socket's path has 107 bytes at most. Raises OSError."""
+    """Yield a short path to a private directory: socket paths are limited to 107 bytes. Raises OSError."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
         found = os.fstat(descriptor)
@@ -74,7 +74,7 @@ def inside(folder: Path) -> Iterator[str]:
 
 
 def name() -> str:
-    """Return the name of a server's socket, another one for each version and place of the code."""
+    """Return the server's socket name, which is unique to the version and location of the code."""
     code = "\0".join((nanny_ops.__version__, nanny_ops.__file__, sys.executable))
     return hashlib.sha256(code.encode()).hexdigest()[:16]
 

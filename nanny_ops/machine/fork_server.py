@@ -1,7 +1,7 @@
 """Preload the code of supervisors and fork one for each job; :mod:`nanny_ops.machine.fork_client` calls it.
 
-Its call: ``python -m nanny_ops.machine.fork_server FOLDER``, with ``--in-unit`` as supervisors have it. It ends when
-nobody has asked for a while and none of its children is left.
+Usage: ``python -m nanny_ops.machine.fork_server FOLDER``, with ``--in-unit`` as for supervisors. It exits when it is
+idle and has no children left.
 """
 
 import contextlib
@@ -23,18 +23,18 @@ from nanny_ops.machine.run import daemonize
 from nanny_ops.machine.supervisor import see_to
 
 log = logging.getLogger("nanny_ops.machine.fork_server")  # whose __name__ is __main__
-#: Read now, so that no child has to: what jobs that protect guests speak to the API with.
+#: Preloaded for the children: the API client that jobs use to protect guests.
 PRELOADED = (client,)
-#: Seconds without a job after which the server ends, and between two looks whether it should.
+#: Idle timeout in seconds, and the interval at which it is checked.
 IDLE, TICK = 10.0, 1.0
-#: Seconds for a request to arrive, its bytes at most (it holds the environment of who asks), and requests that wait.
+#: Request timeout in seconds, maximum request size (it holds the caller's environment), and listen backlog.
 PATIENCE, CAP, BACKLOG = 5.0, 256 * 1024, 64
 
 
 def serve(folder: Path, ready: Callable[[], None], idle: float = IDLE) -> None:
-    """Fork a supervisor for whoever asks, until ``idle`` seconds have gone by without one. Raises OSError.
+    """Fork a supervisor for each request, until idle for ``idle`` seconds. Raises OSError.
 
-    ``ready`` is called when it listens. Returns at once where another server of the same code does.
+    ``ready`` is called once it listens. Returns immediately if a server of the same code is already listening.
     """
     with fork_client.inside(folder) as place, contextlib.ExitStack() as stack:
         path = Path(place) / fork_client.name()
@@ -68,7 +68,7 @@ def _serve(client: socket.socket, path: Path, idle: float, lock: int) -> None:
 
 
 def _be_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
-    """Go on as a process of its own, which never comes back; what makes the server the server ends with it alone."""
+    """Continue as the forked child and never return; the server's own resources are not kept open."""
     code = 1
     try:
         for descriptor in servers:
@@ -102,7 +102,7 @@ def _attend(wire: socket.socket) -> int:
 
 
 def _children_left() -> bool:
-    """Collect the children that have ended and return whether any lives."""
+    """Reap exited children and return whether any are still running."""
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
@@ -112,7 +112,7 @@ def _children_left() -> bool:
 
 
 def main(argv: list[str]) -> int:
-    """Leave the caller, and serve."""
+    """Detach from the caller and serve."""
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
 
     def ready() -> None:

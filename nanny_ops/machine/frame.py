@@ -1,8 +1,8 @@
-"""The helper's verbs and its answers as frames: four bytes of length, big-endian, then msgpack; one each way.
+"""Framing of the helper's verbs and replies: a four-byte big-endian length, then msgpack; one frame each way.
 
-The verbs are a closed list, and a verb is read only from the very bytes that it would be written as: a field more, a
-field twice or a number written otherwise is malformed. During an upgrade a daemon and a helper of neighbouring versions
-may meet for seconds: a verb of the other version begins nothing and refuses no order, it is asked again.
+The set of verbs is fixed, and only the canonical encoding is accepted: an extra field, a duplicate field or a
+differently encoded number is malformed. During an upgrade, a daemon and a helper of adjacent versions may meet for a
+few seconds. A verb of the other version then starts nothing and refuses no order; it is retried.
 """
 
 import struct
@@ -31,17 +31,17 @@ from nanny_ops.machine.verbs import (
 )
 from nanny_ops.protocol.diagnosis import StepResults
 
-#: Which verbs and answers these are; a helper of another release is recognised by it.
+#: Protocol version, which identifies a helper of another release.
 PROTOCOL = 7
 HEAD = struct.Struct(">I")
-#: Bytes of a script, of a verb that may carry one, and of an answer that may list thousands of packages.
+#: Maximum bytes of a script, of a verb that may carry one, and of a reply that may list thousands of packages.
 SCRIPT_CAP, VERB_CAP, ANSWER_CAP = 2 * 1024 * 1024, 3 * 1024 * 1024, 16 * 1024 * 1024
-#: The closed list, by the names that travel: for each kind of job its start, whose body is the job.
+#: All verbs by wire name; each kind of job has a start verb whose body is the job.
 VERBS: dict[str, type] = {
     **{kind.__name__: kind for kind in (*get_args(HelperVerb), *get_args(UpdateVerb)) if kind is not StartJob},
     **{f"{StartJob.__name__} {name}": kind for name, kind in JOBS.items()},
 }
-#: Verbs of earlier protocols, whose daemon is about to be replaced: it gets no answer, and its successor asks again.
+#: Verbs of earlier protocols. Their daemon is about to be replaced: it gets no reply, and its successor retries.
 EARLIER = frozenset(
     f"{verb}{kind}"
     for verb, kinds in (
@@ -51,10 +51,10 @@ EARLIER = frozenset(
     )
     for kind in kinds
 )
-#: What a helper of an earlier protocol says of a verb that it does not know.
+#: The error with which a helper of an earlier protocol rejects an unknown verb.
 UNKNOWN = "is no verb of this helper."
 ANSWERS: dict[str, type] = {kind.__name__: kind for kind in (*get_args(HelperAnswer), UpdateState)}
-#: Which answer belongs to which verb.
+#: The reply type of each verb.
 ANSWER_TO: dict[type, type] = {
     **dict.fromkeys(get_args(JobVerb), JobState),
     **dict.fromkeys(get_args(UpdateVerb), UpdateState),
@@ -63,13 +63,13 @@ ANSWER_TO: dict[type, type] = {
     RunStep: StepResults,
     DescribeTracing: TracingFacts,
 }
-#: Errors that are the same on the other side.
+#: Errors that keep their type across the socket.
 _ERRORS = {kind.code: kind for kind in (DiskFull, MachineError, ProgramMissing, ProgramTimeout)}
 
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """An answer by its name, or an error: its code, its sentence, and for a refusal the order's outcome."""
+    """A named result, or an error with its code, its message, and for a refusal the order's outcome."""
 
     kind: str = ""
     body: bytes = b""
@@ -118,7 +118,7 @@ def write_reply(answer: HelperAnswer | UpdateState | NannyError) -> bytes:
 
 
 def read_reply(content: bytes) -> HelperAnswer | UpdateState:
-    """Return the answer, or raise its error: VerbRefused, MachineError and what is below it."""
+    """Return the answer, or raise its error: VerbRefused, MachineError or a subclass."""
     try:
         reply = msgspec.msgpack.decode(content, type=Reply)
         known = ANSWERS.get(reply.kind)

@@ -1,6 +1,6 @@
-"""The process that starts guests again which an order of ours has left stopped, as soon as that is possible.
+"""The process that restarts guests left stopped by an order, as soon as possible.
 
-Its call: ``python -m nanny_ops.machine.guest_starter FOLDER [--in-unit]``. It ends when none is left.
+Usage: ``python -m nanny_ops.machine.guest_starter FOLDER [--in-unit]``. It exits when no guest is left.
 """
 
 import contextlib
@@ -24,13 +24,13 @@ from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.machine.run import daemonize
 
 log = logging.getLogger("nanny_ops.machine.guest_starter")  # whose __name__ is __main__
-#: Seconds between two rounds: each look costs a second of CPU, so after a while they are rarer.
+#: Seconds between rounds; each check costs a second of CPU, so the interval grows over time.
 PAUSE, LATER_PAUSE, SOON = 10.0, 60.0, 600.0
-#: Seconds for which a guest that still runs may yet end, as it was asked to.
+#: Seconds during which a running guest may still complete a requested shutdown.
 ENDING = 3600.0
-#: Tasks by which people stop guests.
+#: Task types with which users stop guests.
 STOPS = frozenset({"vzstop", "vzshutdown", "qmstop", "qmshutdown", "hastop"})
-#: Tries, a second apart, to be the only such process; one that is about to end makes room.
+#: Attempts, one second apart, to get the single-instance lock, which an exiting process may still hold.
 TRIES = 30
 
 
@@ -44,7 +44,7 @@ class Starter:
     pace: Pace = PACE
 
     def run(self) -> None:
-        """Go on until each guest runs, is gone, or was tried for :data:`pending_start.LONGEST` seconds."""
+        """Continue until each guest runs, is gone, or has been retried for :data:`pending_start.LONGEST` seconds."""
         while pending := pending_start.listing(self.folder):
             for item in pending:
                 self._see_to(item)
@@ -54,7 +54,7 @@ class Starter:
 
     def _see_to(self, start: PendingStart) -> None:
         try:
-            # Looking takes seconds: with the lock held for that, orders of people would be refused.
+            # The check takes seconds; holding the lock meanwhile would cause users' orders to be refused.
             done = "" if self._has_to_wait(start) else self._start_alone(start)
         except VerbRefused:  # an order is at work on it, perhaps the one that stopped it
             return
@@ -70,7 +70,7 @@ class Starter:
             pending_start.remove(self.folder, start.vmid)
 
     def _has_to_wait(self, start: PendingStart) -> bool:
-        """Return whether nothing can be done yet: a guest may still end, is locked, or the cluster has no quorum."""
+        """Return whether to wait: the guest may still shut down, is locked, or the cluster has no quorum."""
         status = power.current(self.api, Guest(HERE, start.kind, start.vmid))
         if status.get("status") == "running":
             return self.now() - start.since < ENDING
@@ -81,7 +81,7 @@ class Starter:
             return self._start(start)
 
     def _start(self, start: PendingStart) -> str:
-        """Start a guest if that is possible now; return why nothing is left to do, empty as long as something is."""
+        """Start a guest if possible; return why nothing is left to do, or an empty string to retry."""
         guest = Guest(HERE, start.kind, start.vmid)
         status = power.current(self.api, guest)
         if status.get("template"):
@@ -94,14 +94,14 @@ class Starter:
         return "it is started"
 
     def _stopped_since(self, start: PendingStart) -> bool:
-        """Return whether a task has stopped a guest after our order was over: then it is meant to be stopped."""
+        """Return whether a task stopped the guest after the order ended; it should then stay stopped."""
         found = self.api.get(f"nodes/{HERE}/tasks", vmid=start.vmid, since=int(start.since) + 1, source="all") or []
         return any(task.get("type") in STOPS for task in found)
 
 
 @contextlib.contextmanager
 def alone(folder: Path, sleep: Callable[[float], None] = time.sleep) -> Iterator[bool]:
-    """Return whether this is the only such process for a folder, and stay it until the end."""
+    """Take a directory's single-instance lock until exit, and return whether that succeeded."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
@@ -122,7 +122,7 @@ def _seize(descriptor: int, sleep: Callable[[float], None]) -> bool:
 
 
 def main(argv: list[str]) -> int:
-    """Leave the caller, unless a unit of our own carries us, and start guests."""
+    """Detach from the caller, unless running in a separate unit, and start guests."""
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
     if argv[2:] != ["--in-unit"]:
         daemonize()

@@ -1,4 +1,4 @@
-"""Who this machine is, read from the files that say so."""
+"""Facts about this host, read from system files."""
 
 import os
 import shlex
@@ -8,7 +8,7 @@ from pathlib import Path
 from nanny_ops.machine import address, boot
 from nanny_ops.machine.verbs import HostFacts
 
-#: Families in the order in which a distribution's ID and ID_LIKE are asked for them.
+#: Distribution families, in the order in which they are matched against ID and ID_LIKE.
 FAMILIES = ("debian", "rhel", "fedora", "suse", "arch", "alpine")
 
 
@@ -42,7 +42,7 @@ def os_release(root: Path = Path("/")) -> dict[str, str]:
 
 
 def family(release: Mapping[str, str]) -> str:
-    """Return the family of a distribution, its own ID where it descends from none that we know."""
+    """Return a distribution's family, or its own ID if the family is unknown."""
     words = {release.get("ID", ""), *release.get("ID_LIKE", "").split()}
     known = (name for name in FAMILIES if any(word == name or word.startswith(f"{name}-") for word in words))
     return next(known, "suse" if "opensuse" in words else release.get("ID", ""))

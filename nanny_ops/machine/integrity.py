@@ -1,4 +1,4 @@
-"""Whether what is on the disk is what was verified: the order by its seal, each script by its sum and signatures."""
+"""Check that the files on disk are the verified ones: the order by its seal, scripts by checksum and signatures."""
 
 import hashlib
 
@@ -13,7 +13,7 @@ from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, scrip
 
 
 def forged(job: Job, wanted: str) -> Problem | None:
-    """Say why what was read from the disk must not be run: it is not what was handed over, or not signed as it was."""
+    """Return why an order read from disk must not run: it was modified, or its signatures no longer verify."""
     if seal(job) != wanted:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The order on disk is not the one that was verified; it was not run.")
     if not isinstance(job, ScriptJob):

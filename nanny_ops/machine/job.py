@@ -1,9 +1,9 @@
 """The life cycle that jobs of every kind share; they outlive the agent, and their files show their state.
 
-``journal.ndjson`` or ``started`` is made before the target is touched, ``session`` names the processes of a running
-script, and ``cancel`` asks for the end. Hence: a result means DONE; a held lock means RUNNING, and so does a living
-session whose supervisor was killed; a job that was begun and has neither is LOST; any other was never begun and may
-safely be begun again.
+``journal.ndjson`` or ``started`` is created before the target is touched, ``session`` names the processes of a running
+script, and ``cancel`` requests cancellation. A result means DONE. A held lock means RUNNING, and so does a live session
+whose supervisor was killed. A started job with neither is LOST. Any other job was never started and may safely be
+started.
 """
 
 import contextlib
@@ -35,24 +35,24 @@ from nanny_ops.machine.session import living
 from nanny_ops.machine.target import choose
 from nanny_ops.machine.verbs import Job, JobPhase, JobState
 
-#: Exit code of a supervisor that found another one at work.
+#: Exit code of a supervisor that found another one running.
 BUSY = 75
 #: Seconds to wait for another supervisor of the same job that is just being started.
 RIVAL = 5.0
-#: Supervisors that are started for a job that has lost its own, at most, from one start of the machine to the next.
+#: Maximum number of replacement supervisors per job and boot.
 RECOVERIES = 3
 #: Written before the target is touched; see :mod:`nanny_ops.machine.procedure.journal`.
 JOURNAL = "journal.ndjson"
 
-#: Starts a supervisor for a directory, with the seal of the order that is to be found there.
+#: Starts a supervisor for a directory, given the seal of the order expected there.
 Launch = Callable[[Path, str], None]
 
 
 def launch(directory: Path, seal: str, *, carrier: Carrier | None = None) -> None:
     """Start a supervisor for a job and return when it holds the job's lock. Raises MachineError.
 
-    It runs nothing but the order with this seal, whatever lies in the directory by then; with none it can only note
-    that the job was cancelled.
+    It runs only the order with this seal, even if the directory has changed. Without a seal it can only record that the
+    job was cancelled.
     """
     done = (carrier or fork_client.carry)(directory, seal)
     if done.exit_code not in (0, BUSY) and not _has_supervisor(directory):
@@ -61,7 +61,7 @@ def launch(directory: Path, seal: str, *, carrier: Carrier | None = None) -> Non
 
 
 def start(jobs_dir: Path, job: Job, *, launch: Launch = launch) -> JobState:
-    """Start a job outside this process, once however often it is asked for. Raises DiskFull, MachineError."""
+    """Start a job outside this process; repeated calls start it only once. Raises DiskFull, MachineError."""
     directory = directory_of(jobs_dir, job.job_id)
     if get_state(jobs_dir, job.job_id).phase is JobPhase.READY and not is_written(directory, job):
         delete(jobs_dir, job.job_id)  # never begun, and not what was verified this time
@@ -73,8 +73,8 @@ def start(jobs_dir: Path, job: Job, *, launch: Launch = launch) -> JobState:
 def get_state(jobs_dir: Path, job_id: str) -> JobState:
     """Return the state of a job.
 
-    The order of the three checks matters: a lock that is free after ``started`` was seen means that its holder has
-    ended, and if it ended well its result is there by now.
+    The order of the three checks matters: if the lock is free after ``started`` was seen, its holder has exited, and
+    after a normal exit the result already exists.
     """
     directory = directory_of(jobs_dir, job_id)
     begun = (directory / "started").exists() or (directory / JOURNAL).exists()
@@ -100,15 +100,16 @@ def get_state(jobs_dir: Path, job_id: str) -> JobState:
 
 
 def is_orphaned(jobs_dir: Path, job_id: str) -> bool:
-    """Return whether a job's script goes on here without a supervisor."""
+    """Return whether a job's script is still running here without a supervisor."""
     directory = directory_of(jobs_dir, job_id)
     return not is_held(directory) and read_result(directory) is None and _orphan(directory) is not None
 
 
 def recover(jobs_dir: Path, job_id: str, *, launch: Launch = launch) -> JobState:
-    """Return the state of a job; where its supervisor was killed, start another one that finishes what is left to do.
+    """Return a job's state; if its supervisor was killed, start another to finish the job.
 
-    It runs no script that was begun; it may attach to one again, and leaves the target as it was. Tried a few times.
+    The new one never reruns a started script, but may reattach to it, and restores the target's state. The number of
+    attempts is limited.
     """
     directory = directory_of(jobs_dir, job_id)
     state = get_state(jobs_dir, job_id)
@@ -121,7 +122,7 @@ def recover(jobs_dir: Path, job_id: str, *, launch: Launch = launch) -> JobState
 
 
 def cancel(jobs_dir: Path, job_id: str, *, launch: Launch = launch) -> JobState:
-    """Ask for a job's end; its supervisor sees to it and writes the result, also for one that was never begun."""
+    """Request cancellation; the supervisor performs it and writes the result, even if the job never started."""
     directory = directory_of(jobs_dir, job_id)
     if get_state(jobs_dir, job_id).phase in (JobPhase.READY, JobPhase.RUNNING):
         (directory / "cancel").touch()
@@ -142,7 +143,7 @@ def delete(jobs_dir: Path, job_id: str) -> JobState:
 
 
 def _orphan(directory: Path) -> int | None:
-    """Return the session of a script that still runs, as far as it is known."""
+    """Return the session of a script that is still running, if known."""
     try:
         return living((directory / "session").read_text())
     except FileNotFoundError:
@@ -150,7 +151,7 @@ def _orphan(directory: Path) -> int | None:
 
 
 def _end_orphan(directory: Path, job_id: str) -> None:
-    """End a script that has lost the supervisor which would have seen to it."""
+    """Kill a script whose supervisor is gone."""
     session = _orphan(directory)
     if session is None or is_held(directory):
         return
@@ -169,7 +170,7 @@ def _begin(jobs_dir: Path, job_id: str, launch: Launch, seal: str) -> JobState:
 
 
 def _one_more_try(directory: Path) -> bool:
-    """Count another supervisor for a job that has lost its own; False where enough have been tried."""
+    """Count a replacement supervisor; return False if the limit is reached."""
     path, here = directory / "tended", boot.identity()
     if path.exists() and path.read_text().splitlines().count(here) >= RECOVERIES:
         return False
@@ -179,7 +180,7 @@ def _one_more_try(directory: Path) -> bool:
 
 
 def _has_supervisor(directory: Path) -> bool:
-    """Return whether another supervisor has the job; two that begin at once cannot both have the unit's name."""
+    """Return whether another supervisor has the job; of two that start at once, only one gets the unit name."""
     ends = time.monotonic() + RIVAL
     while not is_held(directory) and read_result(directory) is None:
         if time.monotonic() > ends:

@@ -1,7 +1,7 @@
 """The store of jobs of every kind: one directory each, with the order, its scripts, a lock and the result.
 
-``order.json`` and its scripts arrive together by one rename. A supervisor, a process of its own, holds a lock on
-``lock`` all its life, and writes ``result.json`` by one rename before it releases that.
+``order.json`` and its scripts appear together by one rename. The supervisor process holds a lock on ``lock`` for its
+lifetime, and writes ``result.json`` by one rename before releasing it.
 """
 
 import contextlib
@@ -26,14 +26,14 @@ from nanny_ops.machine.verbs import JOBS, Job, JobResult, ScriptJob
 
 #: Folder of the jobs in the state directory of the agent or its helper.
 FOLDER = "jobs"
-#: The result of a job, and what a supervisor has written down before it had one.
+#: A job's result, and the partial result that a supervisor writes before that.
 RESULT, PARTIAL = "result.json", "partial.json"
 _JOB_ID = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}")
-#: Bytes kept aside so that a result can be written when the disk is full.
+#: Bytes reserved so that a result can be written when the disk is full.
 RESERVE = 65536
-#: Tries and seconds between them for the lock: a check holds it for microseconds.
+#: Attempts to get the lock, and seconds between them: a status check holds it for microseconds.
 LOCK_TRIES, LOCK_PAUSE = 50, 0.02
-#: Seconds after which a half-written directory belongs to nobody.
+#: Seconds after which a half-written directory counts as abandoned.
 LEFTOVER = 3600.0
 
 
@@ -48,7 +48,7 @@ class JobEntry:
 
 
 def seal(job: Job) -> str:
-    """Return the SHA-256 of an order as it is written down, which names the script's own SHA-256 and its signers."""
+    """Return the SHA-256 of a stored order, which includes the script's SHA-256 and its signers."""
     return hashlib.sha256(_written(job)).hexdigest()
 
 
@@ -81,7 +81,7 @@ def is_written(directory: Path, job: Job) -> bool:
 
 
 def write_order(jobs_dir: Path, job: Job, more: Mapping[str, bytes] | None = None) -> None:
-    """Write a job's directory whole, with ``more`` files in it, or not at all. Raises DiskFull, MachineError."""
+    """Write a job's directory atomically, including the files in ``more``. Raises DiskFull, MachineError."""
     draft = jobs_dir / f".new-{job.job_id[:64]}-{secrets.token_hex(4)}"
     try:
         if not jobs_dir.exists():
@@ -110,7 +110,7 @@ def read_result(directory: Path, name: str = RESULT) -> JobResult | None:
 
 
 def write_result(directory: Path, result: JobResult) -> None:
-    """Write a job's result for good; on a full disk without its packages and its report, which no longer fit."""
+    """Write a job's final result; on a full disk, without its packages and report."""
     (directory / "reserve").unlink(missing_ok=True)
     try:
         _place(directory, result)
@@ -122,12 +122,12 @@ def write_result(directory: Path, result: JobResult) -> None:
 
 
 def write_partial(directory: Path, result: JobResult) -> None:
-    """Write down what a job has done so far, for the next supervisor should this one be killed. Raises OSError."""
+    """Store a job's progress for the next supervisor, in case this one is killed. Raises OSError."""
     _place(directory, result, PARTIAL)
 
 
 def list_open(jobs_dir: Path) -> list[JobEntry]:
-    """Return the jobs without a result. Raises OSError, ValueError for a torn order."""
+    """Return the jobs without a result. Raises OSError, ValueError for a corrupt order."""
     if not jobs_dir.is_dir():
         return []
     folders = [folder for folder in sorted(jobs_dir.iterdir()) if not folder.name.startswith(".")]
@@ -164,7 +164,7 @@ def is_held(directory: Path) -> bool:
 
 
 def sync(path: Path) -> None:
-    """Wait until a file or folder is on the disk."""
+    """Sync a file or directory to disk."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)

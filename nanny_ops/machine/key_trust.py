@@ -1,7 +1,7 @@
-"""How trust in keys grows: a key is taken by the word of enough keys that are trusted already, and by no other.
+"""Rules for extending trust: a key is accepted only if enough already trusted keys endorse it.
 
-The daemon and its privileged helper both learn by these rules, each from keys that it holds itself. Who learns checks
-the signatures, each of which costs a child process: the rules yield what is to be checked, and receive the result.
+The daemon and the helper each apply these rules to their own keys. The caller verifies the signatures, each of which
+costs a child process: the rules yield what must be verified and receive the result.
 """
 
 import logging
@@ -16,13 +16,13 @@ from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.signature import KEY_SIZE, MOST_KEYS, SigningKey, decode, key_id, key_message
 
 log = logging.getLogger(__name__)
-#: Endorsements looked at in one go; each costs a child process.
+#: Maximum endorsements checked at a time; each costs a child process.
 MOST_CHECKS = 32
 
 
 @dataclass(frozen=True)
 class Word:
-    """A trusted key's word for another one: its signature, in base64, of a message."""
+    """A trusted key's endorsement of another key: a base64 signature of a message."""
 
     key: TrustedKey
     message: bytes
@@ -33,7 +33,7 @@ Learning = Generator[Word, bool, list[TrustedKey]]
 
 
 def sound(offered: Sequence[SigningKey]) -> list[SigningKey]:
-    """Return the keys that are what their names say, each once."""
+    """Return the keys that match their names, without duplicates."""
     found: dict[str, SigningKey] = {}
     for key in offered[:MOST_KEYS]:
         try:
@@ -50,7 +50,7 @@ def first(offered: Sequence[SigningKey], how: How, now: datetime) -> list[Truste
 
 
 def pinned(key: SigningKey, how: How, now: datetime) -> TrustedKey:
-    """Return a key as it is kept."""
+    """Return a key in its stored form."""
     return TrustedKey(key_id=key.key_id, public_key=key.public_key, origin=key.origin, how=how, since=stamp(now))
 
 
@@ -64,7 +64,7 @@ def learn(known: Sequence[TrustedKey], reported: Sequence[SigningKey], policy: P
 
 
 def _vouched(known: Sequence[TrustedKey], offered: Sequence[SigningKey], policy: Policy, now: datetime) -> Learning:
-    """Return the new keys for which enough trusted ones vouch, also where those are new themselves."""
+    """Return the new keys that enough trusted keys endorse, including newly trusted ones."""
     added: list[TrustedKey] = []
     waiting = [key for key in offered if not key.retired and key.key_id not in {key.key_id for key in known}]
     checks, news = MOST_CHECKS, True

@@ -1,7 +1,8 @@
 """Start a job's supervisor so that it outlives its caller: in a transient unit, or in a process group of its own.
 
-A transient unit is started by PID 1: it has nothing of its caller's sandbox, control group or environment, so apt can
-write below /usr, and a restart of agent or helper does not reach it. Its name is known, and so is its journal.
+A transient unit is started by PID 1 and inherits neither the caller's sandbox, control group nor environment. So apt
+can write below /usr, and restarting the agent or helper does not affect it. Its name is predictable, so its journal can
+be found.
 """
 
 import json
@@ -22,26 +23,26 @@ from nanny_ops.machine.run import GRACE, Done, run
 
 #: Seconds a supervisor may take until it has its lock.
 LAUNCH = 30.0
-#: Bytes of each stream of a carrier's own program that are read.
+#: Maximum bytes read from each output stream of the launching program.
 CAP = 65536
-#: Seconds beyond a job's own time limit after which PID 1 ends what is left of it: the supervisor has failed by then.
+#: Seconds past a job's time limit after which systemd kills what is left of it: the supervisor has failed by then.
 MARGIN = 3600
-#: Seconds more where a job protects its target: a backup of a large guest takes hours, and so does its way back.
+#: Extra seconds for a job that protects its target: backup and restore of a large guest take hours.
 PROTECTION = 12 * 3600
 #: Seconds between asking a unit to end and killing it.
 STOP = 30
-#: Share of the machine's memory, and processes and threads, that a job may have. What builds a kernel's modules takes
-#: gigabytes on many cores; beyond it the kernel ends one process of the job and none of the guests.
+#: Limits of a job: share of the machine's memory, and number of tasks. Building kernel modules on many cores takes
+#: gigabytes; above the limit the kernel kills a process of the job rather than a guest.
 MEMORY, TASKS = "50%", 4096
 #: The first systemd that waits for all processes of a unit (ExitType=), by which a script outlives its supervisor.
 OLDEST = 250
-#: There where PID 1 is systemd (sd_booted(3)), and listening to root there.
+#: Paths that exist if PID 1 is systemd (sd_booted(3)) and accepts requests from root.
 BOOTED, PRIVATE = Path("run/systemd/system"), Path("run/systemd/private")
-#: What systemd says where a unit of this name is there.
+#: systemd's error message for a unit name that is in use.
 _TAKEN = b"already loaded"
-#: Whatever PID 1 gives to services by default, apt must be able to write.
+#: apt must be able to write, whatever systemd's defaults for services are.
 _OPEN = {"ProtectSystem": "no", "ProtectHome": "no"}
-#: What holds of every unit that carries supervisors.
+#: Properties of every unit that runs supervisors.
 _CARRIED: dict[str, object] = {
     "Type": "notify",
     "ExitType": "cgroup",
@@ -54,7 +55,7 @@ _CARRIED: dict[str, object] = {
     "SyslogIdentifier": "nanny-job",
     "UMask": "0022",
 }
-#: Words of systemd in an environment that speak of one unit and of no other.
+#: Environment variables of systemd that apply to one unit only.
 _ABOUT_A_UNIT = re.compile(
     r"NANNY.*|NOTIFY_SOCKET|WATCHDOG_.*|LISTEN_.*|INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_EXEC_PID|MEMORY_PRESSURE_.*"
     r"|(CREDENTIALS|RUNTIME|STATE|CACHE|LOGS|CONFIGURATION)_DIRECTORY"
@@ -70,7 +71,7 @@ def unit(job_id: str) -> str:
 
 
 def detached(directory: Path, seal: str) -> Done:
-    """Start a supervisor that leaves its caller's session by itself; it stays in the caller's sandbox. ProgramMissing.
+    """Start a supervisor in a new session but the caller's sandbox. Raises ProgramMissing.
 
     It gets none of the agent's own settings: some of them are secrets.
     """
@@ -78,15 +79,15 @@ def detached(directory: Path, seal: str) -> Done:
 
 
 def own_environment() -> dict[str, str]:
-    """Return the environment of what goes on without this process: nothing about its unit, and none of its settings."""
+    """Return the environment for a detached process, without this one's unit variables and settings."""
     own = {name: value for name, value in os.environ.items() if not _ABOUT_A_UNIT.fullmatch(name)}
     return {**own, "PYTHONPATH": _library()}
 
 
 def fork_server(folder: Path, *, in_unit: bool) -> Done:
-    """Start what forks supervisors, in a unit where systemd carries jobs; it listens when this returns. ProgramMissing.
+    """Start the fork server, in a unit if jobs run in units, and wait until it listens. Raises ProgramMissing.
 
-    The unit stays as long as one of those supervisors lives, so each has a name of its own.
+    The unit remains while any of its supervisors runs, so each unit gets a unique name.
     """
     if not in_unit:
         return run(_fork_server(folder), timeout=LAUNCH, env=own_environment(), cwd="/", cap=CAP)
@@ -95,19 +96,19 @@ def fork_server(folder: Path, *, in_unit: bool) -> Done:
 
 
 def unit_environment() -> dict[str, str]:
-    """Return the environment of a supervisor in a unit: nothing of its caller's but where programs are looked for."""
+    """Return the environment of a supervisor in a unit; only the search paths are inherited."""
     return {"PATH": os.environ.get("PATH", os.defpath), "PYTHONPATH": _library()}
 
 
 def guests_argv(folder: Path, path: str, more: str) -> list[str]:
-    """Return the call that makes the unit of the supervisors of jobs in guests."""
+    """Return the command that creates the unit for supervisors of jobs in guests."""
     named = [f"--unit=nanny-job-guests-{more}.service", "--description=Jobs of nanny-ops in guests"]
     call = _call(named, _CARRIED, {"PATH": path, "PYTHONPATH": _library()})
     return [*call, "--", *_fork_server(folder), "--in-unit"]
 
 
 def longest(directory: Path) -> int:
-    """Return the seconds after which what is left of a job is ended: its supervisor has failed by then."""
+    """Return the seconds after which a job's remaining processes are killed: its supervisor has failed by then."""
     return _seconds(directory) + MARGIN
 
 
@@ -124,7 +125,7 @@ def transient(directory: Path, seal: str, token: Callable[[int], str] = secrets.
 
 
 def unit_argv(directory: Path, seal: str, path: str, more: str = "") -> list[str]:
-    """Return the call that makes a job's unit; it names no secret, as anybody may read a unit."""
+    """Return the command that creates a job's unit; it holds no secret, since any user can read a unit."""
     job_id = directory.name
     properties = {**_CARRIED, "RuntimeMaxSec": longest(directory)}
     named = [f"--unit={unit(job_id + more)}", f"--description=Job {job_id} of nanny-ops"]
@@ -133,9 +134,9 @@ def unit_argv(directory: Path, seal: str, path: str, more: str = "") -> list[str
 
 
 def outlive(module: str, directory: Path, name: str, seconds: int) -> Done:
-    """Start a module that goes on when its caller ends, with a folder as its argument; ``seconds`` is its time limit.
+    """Start a module that outlives its caller, with a directory as its argument and a limit of ``seconds``.
 
-    It returns when the module has begun. Raises ProgramMissing.
+    Returns once the module has started. Raises ProgramMissing.
     """
     call = [sys.executable, "-P", "-m", module, str(directory)]
     if choose() is detached:
@@ -147,9 +148,9 @@ def outlive(module: str, directory: Path, name: str, seconds: int) -> Done:
 
 
 def errand() -> Callable[..., Done]:
-    """Return what runs a short program as root with all that PID 1 may do, whatever sandbox we are in ourselves.
+    """Return a function that runs a short program as root, outside this process's sandbox.
 
-    Its call is that of :func:`nanny_ops.machine.run.run`.
+    It has the signature of :func:`nanny_ops.machine.run.run`.
     """
     return _outside if choose() is transient else run
 
@@ -171,15 +172,15 @@ def _outside(
 
 
 def errand_argv(argv: Sequence[str], longest: float, env: Mapping[str, str]) -> list[str]:
-    """Return the call that runs a program in a unit without a name, with our own files as its input and output."""
+    """Return the command that runs a program in an unnamed unit, connected to this process's input and output."""
     properties = {"RuntimeMaxSec": math.ceil(longest), "TimeoutStopSec": STOP, "TasksMax": TASKS}
     return [*_call(["--wait", "--pipe"], properties, env), "--", *_literal(argv)]
 
 
 def _literal(argv: Sequence[str]) -> list[str]:
-    """Double each dollar: systemd replaces ``$NAME`` and ``${NAME}`` in a unit's command by what it knows itself.
+    """Escape dollar signs: systemd expands ``$NAME`` and ``${NAME}`` in a unit's command.
 
-    The option --expand-environment=no does the same only from systemd 254 on.
+    The alternative, --expand-environment=no, needs systemd 254.
     """
     return [word.replace("$", "$$") for word in argv]
 
@@ -198,7 +199,7 @@ def choose(
     find: Callable[[str], str | None] = shutil.which,
     version: Callable[[], int] | None = None,
 ) -> Carrier:
-    """Return the carrier for this machine: a unit where systemd can make one for us, else a group of its own."""
+    """Return the launcher for this machine: a transient unit if systemd can create one, else a process group."""
     booted = (root / BOOTED).is_dir() and (root / PRIVATE).exists()
     if not booted or uid() != 0 or find("systemd-run") is None:
         return detached
@@ -228,7 +229,7 @@ def _library() -> str:
 
 
 def _seconds(directory: Path) -> int:
-    """Return how long a job may take by its order; that of a torn one does not matter, as it is not run."""
+    """Return a job's time limit from its order; the value for a corrupt order is irrelevant, as it is not run."""
     try:
         order: dict[str, Any] = json.loads((directory / "order.json").read_bytes())
         plan = order.get("plan") or {}

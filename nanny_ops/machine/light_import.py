@@ -1,4 +1,4 @@
-"""Imports without libraries that another one would bring along for what no process of ours does."""
+"""Import a library without optional dependencies that nanny-ops does not use."""
 
 import sys
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ from typing import cast
 
 @contextmanager
 def without(*names: str) -> Iterator[None]:
-    """Have imports in the ``with`` statement find these libraries missing; who needs them imports them afterwards."""
+    """Hide these libraries from imports inside the ``with`` block; they can still be imported afterwards."""
     before = {name: sys.modules.get(name) for name in names}
     sys.modules.update(dict.fromkeys(names, cast("ModuleType", None)))
     try:

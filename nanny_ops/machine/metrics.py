@@ -31,7 +31,7 @@ class Meter:
     """Reads metrics; remembers the CPU's times, so that no reading has to wait for a second one."""
 
     def __init__(self, root: Path = Path("/")) -> None:
-        """Take the root of the file system whose /proc/cpuinfo and /sys/block are read."""
+        """Store the root directory below which /proc/cpuinfo and /sys/block are read."""
         self._root = root
         self._idle, self._total = 0.0, 0.0
 
@@ -149,8 +149,8 @@ def _disk() -> dict[str, Any]:
 def physical(names: Iterable[str], root: Path = Path("/")) -> list[str]:
     """Return the interfaces through which traffic leaves a machine: the others would count the same bytes again.
 
-    These have a device: bridges, bonds, VLANs, VPNs and what guests are connected to have none. In a container nothing
-    has one; there it is what the container was given, and not what an engine made inside it.
+    Physical interfaces have a device; bridges, bonds, VLANs, VPNs and guest interfaces have none. In a container none
+    has one, so those given to the container count, but not those that a container engine created inside it.
     """
     there, place = [name for name in names if name != "lo"], root / "sys/class/net"
     # A virtual function below an interface that has a device too, as on Azure, is counted by that one.

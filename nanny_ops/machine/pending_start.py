@@ -1,8 +1,8 @@
-"""Guests that ran until an order of ours stopped them, and that have to run again.
+"""Guests that an order stopped and that must be started again.
 
-Each is written down before it is stopped and forgotten once it runs, so that a reboot or a rollback that was cut short
-leaves a trace. What is left is started by :mod:`nanny_ops.machine.guest_starter`, a process of its own, which agent and
-helper begin anew with each start of theirs.
+Each is recorded before it is stopped and removed once it runs, so that an interrupted reboot or rollback leaves a
+record. The remaining ones are started by :mod:`nanny_ops.machine.guest_starter`, a separate process that agent and
+helper launch each time they start.
 """
 
 import json
@@ -18,7 +18,7 @@ from nanny_ops.machine.run import Done
 
 #: Their directory, beside the folder of the jobs.
 FOLDER = "starts"
-#: Seconds for which a guest is tried to be started: a cluster may be without quorum over a long weekend.
+#: Seconds for which a start is retried: a cluster may lack quorum over a long weekend.
 LONGEST = 7 * 86400
 
 Launch = Callable[[Path], Done]
@@ -26,7 +26,7 @@ Launch = Callable[[Path], Done]
 
 @dataclass(frozen=True, kw_only=True)
 class PendingStart:
-    """One guest, the order that stops it, and since when only others stop it (seconds of the epoch)."""
+    """A guest, the order that stops it, and the time (epoch seconds) after which any stop is somebody else's."""
 
     vmid: int
     kind: Literal["lxc", "qemu"]
@@ -40,13 +40,13 @@ def folder_of(jobs_dir: Path) -> Path:
 
 
 def add(folder: Path, pending: PendingStart) -> None:
-    """Write a guest down, on the disk before it is stopped. Raises OSError."""
+    """Record a guest on disk before it is stopped. Raises OSError."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     atomic_file.replace(folder / f"{pending.vmid}.json", json.dumps(asdict(pending)).encode())
 
 
 def remove(folder: Path, vmid: int) -> None:
-    """Forget a guest, also one that is not known. Raises OSError."""
+    """Remove a guest's record if it exists. Raises OSError."""
     (folder / f"{vmid}.json").unlink(missing_ok=True)
 
 
@@ -64,12 +64,12 @@ def listing(folder: Path) -> list[PendingStart]:
 
 
 def launch(folder: Path) -> Done:
-    """Begin what starts them, outside this process; a second one ends by itself."""
+    """Launch the guest starter as a separate process; a duplicate exits by itself."""
     return launcher.outlive("nanny_ops.machine.guest_starter", folder, f"nanny-starter-{secrets.token_hex(3)}", LONGEST)
 
 
 def resume(folder: Path, launch: Launch = launch) -> str:
-    """Have guests started that an order has left stopped, if there are any; return why that is not possible."""
+    """Launch the guest starter if any guests are pending; return the reason if that fails."""
     try:
         if not listing(folder):
             return ""

@@ -1,4 +1,4 @@
-"""Carry out verbs in this process: one transport of the catalogue, a privileged helper's socket is another."""
+"""Execute verbs in this process, as the alternative to the privileged helper's socket."""
 
 import os
 from pathlib import Path
@@ -39,12 +39,12 @@ from nanny_ops.machine.verbs import (
 
 #: One meter for the process: it remembers the last reading of the CPU.
 _METER = metrics.Meter()
-#: The one reader of Proxmox VE, by what it reads; the caller asks for one reading at a time.
+#: The Proxmox VE reader, keyed by its API; the caller requests one reading at a time.
 _READERS: dict[ProxmoxAccess, Reader] = {}
 
 
 def perform(verb: Verb | UpdateVerb | TryUpdate, *, jobs_dir: Path) -> Answer | UpdateState | UpdateTried:
-    """Do what a verb asks and return its answer; blocks, so call it in a thread. Raises MachineError."""
+    """Execute a verb and return its result; blocks, so call it in a thread. Raises MachineError."""
     match verb:
         case DescribeHost():
             return host.describe(metrics.addresses())
@@ -65,7 +65,7 @@ def perform(verb: Verb | UpdateVerb | TryUpdate, *, jobs_dir: Path) -> Answer | 
 
 
 def _read_proxmox(order: ReadProxmox) -> ProxmoxReading:
-    """Read with the reader of this API, which remembers the cycles before; another API's reader is let go."""
+    """Read with this API's reader, which caches earlier cycles; a reader for another API is discarded."""
     if order.access not in _READERS:
         root = order.access.pmxcfs_root
         reader = Reader(Client(order.access), root, host=os.uname().nodename.partition(".")[0] if root else "")

@@ -1,4 +1,4 @@
-"""Carry out the verbs about jobs: what a privileged helper does for a daemon, and a daemon that is root by itself."""
+"""Execute job verbs: in the privileged helper, or in a daemon that runs as root."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +10,7 @@ from nanny_ops.protocol.patch_report import MOST_STEPS
 
 
 def perform_job(verb: JobVerb, *, jobs_dir: Path) -> JobState:
-    """Do what a verb asks and return the job's state; blocks. Raises MachineError, ValidationFailed, OSError."""
+    """Execute a verb and return the job's state; blocks. Raises MachineError, ValidationFailed, OSError."""
     if (earlier := earlier_jobs.adopt(jobs_dir, verb.job_id)) is not None:
         return earlier
     match verb:

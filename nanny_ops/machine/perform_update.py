@@ -29,7 +29,7 @@ def perform_update(
     owner: Callable[[], str] = layout.owner,
     stage: Callable[[StageUpdate, Versions], str] = staging.stage,
 ) -> UpdateState:
-    """Do what a verb asks and return the state of the versions; blocks. Raises VerbRefused, MachineError."""
+    """Execute a verb and return the state of the versions; blocks. Raises VerbRefused, MachineError."""
     versions = find()
     if isinstance(verb, LookUpdate):
         if versions is None:

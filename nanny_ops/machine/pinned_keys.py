@@ -1,4 +1,4 @@
-"""The keys that were pinned at registration and learned since, as daemon and helper each keep them for themselves."""
+"""The keys pinned at registration and added since; daemon and helper each keep their own copy."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ class PinnedKeys:
     """The file of pinned keys: mode 0600, replaced atomically, on disk before it is used."""
 
     def __init__(self, path: Path) -> None:
-        """Name the file; nothing is read yet."""
+        """Store the path without reading the file."""
         self.path = path
 
     def load(self) -> list[TrustedKey] | None:
@@ -36,7 +36,7 @@ class PinnedKeys:
         return found
 
     def save(self, keys: list[TrustedKey]) -> None:
-        """Replace the file. Raises SpoolError where the disk does not take it."""
+        """Replace the file. Raises SpoolError if it cannot be written."""
         content = msgspec.json.format(msgspec.json.encode(keys), indent=2) + b"\n"
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

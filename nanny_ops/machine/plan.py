@@ -1,4 +1,4 @@
-"""What a job does around its script: how it protects its target, what it runs before and after, what it looks at."""
+"""The steps around a job's script: protection of the target, hooks and probes."""
 
 from dataclasses import dataclass, field
 from typing import Literal
@@ -23,8 +23,8 @@ class KeySignature:
 class HookScript:
     """One verified script that runs in the target before or after the job's own; the same rules hold for it.
 
-    ``always`` runs a post hook whatever the job came to, and lets its failure pass; ``must-succeed`` before the script
-    ends the job before it begins.
+    ``always`` runs a post hook whatever the job's outcome and ignores its failure; a failed ``must-succeed`` pre hook
+    ends the job before its script.
     """
 
     stage: Stage
@@ -40,24 +40,24 @@ class HookScript:
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """The procedure of one job; the defaults are that there is none."""
+    """The extra steps of a job; by default there are none."""
 
     protect: Protect = "none"
-    #: Hours that a backup may be old so that no new one is made; 0 always makes one.
+    #: Maximum age in hours of a backup that makes a new one unnecessary; 0 always makes one.
     backup_max_age_hours: int = 24
     #: Storage for a backup on demand; empty means that none is made.
     backup_storage: str = ""
     rollback: Rollback = "auto"
     #: Start a stopped guest for the job, and stop it again after it.
     start_stopped: bool = False
-    #: Seconds to wait after the script before the target is looked at.
+    #: Seconds to wait after the script before the target is probed.
     bake_seconds: int = 0
     hooks: list[HookScript] = field(default_factory=list)
     probes: list[Probe] = field(default_factory=list)
     #: Run the probes in a dry run too, if none of them can change anything.
     dry_run_probes: bool = False
-    #: Our own snapshots of this guest that stay after a job that ended well: how many, and for how many hours at most.
+    #: Retention of this guest's nanny-ops snapshots after a successful job: maximum count, and maximum age in hours.
     keep_snapshots: int = 1
     keep_snapshot_hours: int = 72
-    #: Seconds without a word after which a running script is noted as stalled; 0 never.
+    #: Seconds without output after which a running script is reported as stalled; 0 never.
     stall_seconds: int = 900

@@ -16,15 +16,15 @@ from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.policy import PolicyReport
 
 HOST = "host"
-#: Where the owner writes it unless a setting names another file.
+#: Default path of the policy file.
 DEFAULT_FILE = Path("/etc/nanny-ops/policy.toml")
 #: Kinds of operations.
 PATCH, REBOOT, UPDATE, INVESTIGATION, PRUNE = "patch", "reboot", "update", "investigation", "prune"
-#: What a policy allows that does not say: an owner who wrote one before there were others has not allowed those.
+#: Operations allowed if the policy lists none: a policy written before other kinds existed does not allow those.
 USUAL_OPERATIONS = frozenset({PATCH, INVESTIGATION})
 #: Who must have signed a script: anybody whose key is trusted, or only keys that are not on the control plane.
 ANY_KEY, OFFLINE = "control-plane", "offline"
-#: Keys that may be asked to agree, at most.
+#: Maximum signature threshold.
 MOST_SIGNERS = 16
 
 
@@ -53,11 +53,11 @@ class Policy:
 
     @property
     def demands_signatures(self) -> bool:
-        """Return whether the owner wrote down that scripts must be signed."""
+        """Return whether the policy requires signed scripts."""
         return bool(self.signatures) or self.threshold > 1
 
     def refuses(self, *, mode: str, target: str, sha256: str) -> str:
-        """Return the sentence that says what of a patch is forbidden; empty when nothing is."""
+        """Return the reason why a patch is forbidden; empty if it is allowed."""
         if PATCH not in self.operations:
             return _no_operation(PATCH)
         if self.modes is not None and mode not in self.modes:
@@ -70,7 +70,7 @@ class Policy:
     def refuses_operation(self, operation: str, target: str) -> str:
         """Return the reason why an operation without modes and scripts is forbidden; empty when it is not.
 
-        Its time is for :meth:`mistimed` to judge.
+        :meth:`mistimed` checks the time.
         """
         return self._refuses_target(target) if operation in self.operations else _no_operation(operation)
 
@@ -94,7 +94,7 @@ class Policy:
         return ""
 
     def mistimed(self, now: datetime, *, dry_run: bool) -> str:
-        """Return the reason why nothing may begin now, and from when on; empty when it may."""
+        """Return why nothing may start now, with the next allowed time; empty if it may start."""
         if self.times is None or (dry_run and self.dry_runs_anytime) or self.times.allow(now):
             return ""
         change = self.times.change(now)
@@ -103,12 +103,12 @@ class Policy:
         return f"The local policy does not let {what} begin now: it allows {self.times}, {then}."
 
 
-#: What is allowed where the owner has written nothing: to look.
+#: The default without a policy file: read-only.
 READING = Policy(modes=frozenset({"dry-run"}), operations=USUAL_OPERATIONS)
 
 
 def find(named: str, default: Path = DEFAULT_FILE) -> str:
-    """Return which file holds the policy: the one that is named, else the usual one if it is there, else none."""
+    """Return the policy file: the configured one, else the default one if it exists, else none."""
     return named or (str(default) if default.exists() else "")
 
 
@@ -217,7 +217,7 @@ def _words(path: str, key: str, value: Any) -> frozenset[str]:
     return words
 
 
-#: What the words of a list look like. One that could never fit would forbid what its owner meant to allow.
+#: Valid entries of each list. An entry that can never match would forbid what the owner meant to allow.
 _SHAPES = {
     "operations": (
         re.compile("|".join(get_args(Kind))),
