@@ -68,7 +68,7 @@ def _serve(client: socket.socket, path: Path, idle: float, lock: int) -> None:
 
 
 def _be_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
-    """Continue as the forked child and never return; the server's own resources are not kept open."""
+    """Continue as the forked child and never return; closes the descriptors that belong to the server."""
     code = 1
     try:
         for descriptor in servers:

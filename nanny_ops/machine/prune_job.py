@@ -1,6 +1,6 @@
-"""Remove snapshots of ours from one guest, one after another, and write down what became of each.
+"""Remove nanny-ops snapshots from one guest in turn, and record the result of each.
 
-Removing what is gone already is no error, so that a process that was killed is simply followed by the next one.
+Removal is idempotent, so if a process is killed, the next one simply continues.
 """
 
 import contextlib
@@ -26,11 +26,11 @@ from nanny_ops.protocol.prune import REASON_CAP, Doomed, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import PREFIX, maker_of
 
 log = logging.getLogger(__name__)
-#: Seconds that a busy guest is waited for before the first removal.
+#: Seconds to wait for a busy guest before the first removal.
 BUSY = 300.0
-#: Seconds that a task is followed at least, however late it was begun.
+#: Minimum seconds to wait for a task, however late it was started.
 LEAST = 60.0
-#: What of a snapshot is over, so that the next process need not try again.
+#: Final results of a snapshot, which the next process need not retry.
 _SETTLED = ("removed", "gone", "refused")
 
 Connect = Callable[[ProxmoxAccess], access.ApiClient]
@@ -38,7 +38,7 @@ Connect = Callable[[ProxmoxAccess], access.ApiClient]
 
 @dataclass
 class PruneRun:
-    """One order at work."""
+    """One running prune order."""
 
     directory: Path
     job: PruneJob
@@ -47,13 +47,13 @@ class PruneRun:
     removals: list[Removal] = field(default_factory=list)
 
     def __post_init__(self) -> None:
-        """Read what a process before this one has done."""
+        """Load the progress of an earlier process."""
         self.records = Records(self.directory.parent)
         before = job_store.read_result(self.directory, job_store.PARTIAL)
         self.removals = [removal for removal in before.removals if removal.outcome in _SETTLED] if before else []
 
     def carry_out(self, busy: str = "") -> JobResult:
-        """Do what is left to do of the order and return its result; ``busy`` says why nothing can be done now."""
+        """Finish the order and return its result; ``busy`` is the reason if nothing can be done now."""
         try:
             outcome, reason = (Outcome.BLOCKED, f"{busy} Nothing more was removed.") if busy else self._carry_out()
         except (StepFailed, MachineError) as error:
@@ -67,7 +67,7 @@ class PruneRun:
         return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], removals=self.removals)
 
     def _carry_out(self) -> tuple[Outcome, str]:
-        """Remove what the order names and sum it up. Raises StepFailed, MachineError before anything could be done."""
+        """Remove the order's snapshots and summarize. Raises StepFailed, MachineError before any removal."""
         found = access.read(self.directory.parent)
         if found is None:
             sentence = "No access to the API of Proxmox VE is set up for jobs here, by which snapshots are removed."
@@ -93,9 +93,9 @@ class PruneRun:
         return self._summary()
 
     def _remove(self, pve: PveGuest, guest: Guest, doomed: Doomed, seconds: float) -> None:
-        """Remove one snapshot, if it exists and its own description says that the order's operation made it.
+        """Remove one snapshot if it exists and its description names the operation given in the order.
 
-        Its task is followed for ``seconds``: merging a disk of terabytes takes longer than dropping a name.
+        Waits ``seconds`` for its task: merging a disk of terabytes takes long.
         """
         try:
             existing = {found.name: found for found in snapshot.listing(pve.api, guest)}
@@ -129,7 +129,7 @@ class PruneRun:
                     self.records.remove(record)
 
     def _summary(self) -> tuple[Outcome, str]:
-        """Return the outcome of an order of which each snapshot had its turn."""
+        """Return the outcome of an order after all snapshots were processed."""
         removed = [removal.name for removal in self.removals if removal.outcome == "removed"]
         bad = [removal for removal in self.removals if removal.outcome in ("failed", "refused")]
         count = f"{len(removed)} of {len(self.job.snapshots)} snapshots were removed."
@@ -150,6 +150,6 @@ def _await_idle(pve: PveGuest, pace: Pace) -> None:
 
 
 def _children(name: str, existing: dict[str, Snapshot]) -> str:
-    """Name the snapshots that came after one; Proxmox VE lets them come after the one before it."""
+    """Name a snapshot's children; Proxmox VE reattaches them to its parent."""
     after = sorted(snapshot.name for snapshot in existing.values() if snapshot.parent == name)
     return f"{', '.join(after)} came after it and stayed." if after else ""

@@ -1,7 +1,7 @@
 """Scripts in a virtual machine, through its QEMU guest agent.
 
-What ``pct exec`` is for containers, :mod:`nanny_ops.machine.qemu_client` is for machines: a process here that hands on
-what the script there says, and ends as it does. The script itself does not depend on it.
+:mod:`nanny_ops.machine.qemu_client` is to VMs what ``pct exec`` is to containers: a local process that relays the
+script's output and exit code. The script itself does not depend on it.
 """
 
 import os
@@ -49,11 +49,11 @@ from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import plain
 
-#: Seconds to wait until the guest agent answers before a script is brought there; it may be busy with a freeze.
+#: Seconds to wait for the guest agent before a script is copied; it may be busy with a freeze.
 READY = 60.0
-#: Exit code of the client where the script's own is not known, and what its last line on stderr begins with then.
+#: The client's exit code if the script's is unknown, and the prefix of its last stderr line in that case.
 LOST, SIGN = 255, "nanny-vm "
-#: Seconds after which a run that seems to be gone is looked at once more: it may just be beginning.
+#: Seconds until a run that seems to be gone is checked again: it may just be starting.
 AGAIN = 5.0
 _DISK_FULL = "No space left on device"
 _WORDS: tuple[tuple[type[MachineError], Outcome], ...] = (
@@ -71,16 +71,16 @@ _WORDS: tuple[tuple[type[MachineError], Outcome], ...] = (
 
 
 def problem_of(error: MachineError) -> Problem:
-    """Return what an error on the way into a machine means for a job."""
+    """Convert an error in reaching a VM to a job's outcome and reason."""
     outcome = next((word for kind, word in _WORDS if isinstance(error, kind)), Outcome.AGENT_ERROR)
     return Problem(outcome, error.message)
 
 
 class Nowhere:
-    """Stands for an API that cannot be asked, and says why."""
+    """A placeholder for an unavailable API; every request raises the reason."""
 
     def __init__(self, error: MachineError) -> None:
-        """Take the reason."""
+        """Store the reason."""
         self._wrong = error
 
     def get(self, path: str, /, **parameters: Any) -> Any:
@@ -95,7 +95,7 @@ class Nowhere:
 
 
 def reach(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -> ApiClient:
-    """Return the API that jobs reach; where there is none, each question to it says why."""
+    """Return the API client for jobs, or a placeholder that raises the reason why there is none."""
     try:
         found = access.read(jobs_dir)
         if found is None:
@@ -107,7 +107,7 @@ def reach(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -> ApiC
 
 @dataclass(frozen=True)
 class Qemu:
-    """A virtual machine of this cluster; ``jobs_dir`` is where a client finds how to reach the API."""
+    """A VM of this cluster; ``jobs_dir`` locates the API settings for the client process."""
 
     vmid: int
     inside: VmExec
@@ -129,14 +129,14 @@ class Qemu:
             return problem_of(error)
 
     def argv(self, call: Call) -> list[str]:
-        """Return the client that begins the script under the machine's own deadline and relays its output."""
+        """Return the client command that starts the script under a timeout in the VM and relays its output."""
         environment = {**SCRIPT_ENVIRONMENT, "PATH": STANDARD_PATH}
         words = [f"{name}={value}" for name, value in environment.items()]
         inner = [*call.interpreter.argv, f"{folder(call.job_id)}/script", *call.arguments]
         return [*self.follow(call.job_id, (0, 0)), str(call.timeout), "env", "-i", *words, *inner]
 
     def hand_over(self, call: Call) -> None:
-        """Leave it at :meth:`stage`: the guest agent takes 64 KiB of a program's input, and costs no ``pct``."""
+        """Return None, so :meth:`stage` is used: the guest agent limits input to 64 KiB, and calls are cheap."""
 
     def deadline(self, call: Call) -> float:
         """Return the order's limit and a margin for the machine's own timeout to act."""
@@ -151,11 +151,11 @@ class Qemu:
         }
 
     def halt(self, job_id: str) -> None:
-        """End the script's whole session inside the machine. Raises MachineError."""
+        """Kill the script's whole session inside the machine. Raises MachineError."""
         self.inside.sh(container_scripts.HALT, folder(job_id))
 
     def explain(self, done: Done) -> Problem | None:
-        """Return what the client has said of an end that it could not learn."""
+        """Return the client's explanation if it could not determine the script's result."""
         if done.exit_code != LOST:
             return None
         last = done.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
@@ -170,7 +170,7 @@ class Qemu:
         self.inside.run(["rm", "-rf", "--", folder(call.job_id)])
 
     def standing(self, job_id: str) -> Standing:
-        """Ask the machine; twice before a run is taken to be gone."""
+        """Query the VM; a run counts as gone only after two queries."""
         first = self._standing(job_id)
         if first is not Standing.GONE:
             return first
@@ -178,12 +178,12 @@ class Qemu:
         return self._standing(job_id)
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
-        """Return the client that relays the rest of a run's output and ends as the script does."""
+        """Return the client command that relays the rest of a run's output and its exit code."""
         client = [sys.executable, "-P", "-m", "nanny_ops.machine.qemu_client"]
         return [*client, str(self.jobs_dir), str(self.vmid), folder(job_id), *map(str, known)]
 
     def command(self, argv: Sequence[str], seconds: float) -> Done:
-        """Run a short command under the machine's own deadline; what cannot be asked has no exit code."""
+        """Run a short command under a timeout in the VM; it has no exit code if the VM cannot be reached."""
         limit = ["timeout", "-k", "2", str(max(1, round(seconds)))]
         words, began = ["env", f"PATH={STANDARD_PATH}", "LC_ALL=C", *limit, *argv], time.monotonic()
         try:

@@ -1,8 +1,8 @@
-"""The process that stands here for a script in a virtual machine: it says what the script says, and ends as it does.
+"""The local proxy process for a script in a VM: relays the script's output and exit code.
 
-Its call: ``python -m nanny_ops.machine.qemu_client JOBS MACHINE FOLDER STDOUT STDERR [SECONDS COMMAND...]``; with a
-command it begins that first, else it goes on after so many bytes of the two outputs. Ending this process ends nothing
-in the machine. A guest agent that is restarted, and a machine that is moved to another node, are waited for.
+Usage: ``python -m nanny_ops.machine.qemu_client JOBS MACHINE FOLDER STDOUT STDERR [SECONDS COMMAND...]``. With a
+command it first starts that; otherwise it resumes at the given byte offsets of the two outputs. Killing this process
+stops nothing in the VM. It waits through a restart of the guest agent and a migration of the VM.
 """
 
 import contextlib
@@ -29,13 +29,13 @@ from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.machine.vm_scripts import BEGIN, ENDED, GONE, LOOK, RUNNING
 from nanny_ops.protocol.operation import Outcome
 
-#: Bytes of each output that one look brings.
+#: Maximum bytes of each output per poll.
 PIECE = 256 * 1024
-#: Seconds between two looks: while something is said, and at most.
+#: Seconds between polls: while there is output, and at most.
 PAUSE, LONGEST_PAUSE = 1.0, 5.0
-#: Seconds for which a machine may be stopped, as within its reboot, or a run be gone before that is believed.
+#: Grace period in seconds for a VM that is stopped, as during a reboot, or a run that seems to be gone.
 PATIENCE, DOUBT = 180.0, 10.0
-#: What passes by itself.
+#: Transient errors.
 _PASSING = (GuestAgentSilent, GuestProgramLost, GuestProgramUnfinished, GuestStopped, ProxmoxUnreachable)
 
 
@@ -53,7 +53,7 @@ class Session:
     sleep: Callable[[float], None] = time.sleep
 
     def begin(self, command: list[str]) -> Problem | None:
-        """Begin the script; asking again after a lost answer begins it no second time."""
+        """Start the script; a retry after a lost response does not start it twice."""
         until = self.tick() + PATIENCE
         while True:
             try:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 log = logging.getLogger(__name__)
 READY, STOPPING, ALIVE = "READY=1", "STOPPING=1", "WATCHDOG=1"
-#: Seconds that PID 1 may take to make room for one word.
+#: Send timeout of one notification in seconds.
 PATIENCE = 5.0
 
 
@@ -26,6 +26,6 @@ def notify(word: str, environ: Mapping[str, str]) -> bool:
 
 
 def watchdog(environ: Mapping[str, str], pid: int) -> float:
-    """Return the seconds within which systemd wants to hear :data:`ALIVE` of this process; 0 where it does not."""
+    """Return the interval in seconds within which systemd expects :data:`ALIVE`; 0 if it has no watchdog."""
     microseconds, meant = environ.get("WATCHDOG_USEC", ""), environ.get("WATCHDOG_PID", str(pid))
     return int(microseconds) / 1e6 if microseconds.isdecimal() and meant == str(pid) else 0.0

@@ -1,7 +1,7 @@
-"""Reboot this host or a guest once, and wait until its boot marker is another one or its time is over.
+"""Reboot this host or a guest once, and wait until its boot marker changes or the time limit is reached.
 
-The marker of before is in the journal and ``started`` on the disk before anything goes down. A host takes this process
-down with it; the next one, after the boot, finds both and only has to compare.
+The old marker is journaled and ``started`` is written before the shutdown. A host reboot kills this process; the next
+one finds both after the boot and only compares the markers.
 """
 
 import logging
@@ -27,11 +27,11 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import plain
 
 log = logging.getLogger(__name__)
-#: Seconds between two checks of the boot marker, and beyond an order's own time after which asking a host is given up.
+#: Seconds between checks of the boot marker, and past the order's time limit until the host's reboot command times out.
 POLL, MARGIN = 5.0, 30
-#: Seconds of an order's time that are left for the start after the shutdown, and the least for the shutdown.
+#: Seconds of an order's time limit reserved for the start, and the minimum for the shutdown.
 START_UP, SHUT_DOWN = 60, 20
-#: Letters of a reason that others are shown.
+#: Maximum length of the reason shown to logged-in users.
 SHOWN = 200
 LATER = "It is started again as soon as that is possible."
 RUNS_ON = "It was not ended by force. If it still shuts down, it is started again."
@@ -43,7 +43,7 @@ Mark = Callable[..., str]
 
 @dataclass
 class RebootRun:
-    """One order at work; ``environ`` says where programs are."""
+    """One running reboot order; ``environ`` provides the PATH."""
 
     directory: Path
     job: RebootJob
@@ -55,21 +55,21 @@ class RebootRun:
     mark: Mark = boot_marker.mark
     #: Starts guests that were left stopped.
     start_later: Callable[[Path], object] = pending_start.resume
-    #: What speaks against the reboot, and whether the guest was left stopped.
+    #: The problem with the reboot, if any, and whether the guest was left stopped.
     problem: str = field(default="", init=False)
     stopped: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
-        """Take nothing of the caller's environment but where programs are."""
+        """Keep only the PATH of the caller's environment."""
         self.environ = {"PATH": self.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": "/root"}
         self.jobs_dir = self.directory.parent
         self.problem = str(self.journal.facts.get("problem", ""))
         self.stopped = bool(self.journal.facts.get("stopped"))
 
     def carry_out(self, release: Callable[[], None] = lambda: None) -> JobResult:
-        """Reboot the target, however often this is called only once, and return what came of it.
+        """Reboot the target at most once, however often this is called, and return the result.
 
-        ``release`` gives the target free for what starts guests that were left stopped.
+        ``release`` unlocks the target for the guest starter.
         """
         if "before" not in self.journal.facts:
             try:
@@ -115,7 +115,7 @@ class RebootRun:
             self.problem = _problem(done)
 
     def _reboot_guest(self, vmid: int) -> None:
-        """Reboot a guest; from its shutdown until it runs again it is noted as one that has to be started."""
+        """Reboot a guest; it is recorded as a pending start from its shutdown until it runs again."""
         api: Api = Pvesh(self.run, self.environ)
         guest, folder = Guest(HERE, self.job.guest, vmid), pending_start.folder_of(self.jobs_dir)
 
@@ -142,7 +142,7 @@ class RebootRun:
             pending_start.remove(folder, vmid)
 
     def _await_boot(self, before: str) -> JobResult:
-        """Wait for another boot marker; a problem ends the wait, but for a guest that may still be started in time."""
+        """Wait for a new boot marker; a problem ends the wait, unless the guest may still be started in time."""
         began = clock.parse_stamp(str(self.journal.facts["began"]))
         while True:
             after = self._marker_or_none()
@@ -176,7 +176,7 @@ class RebootRun:
 
 
 def shutdown_seconds(job: RebootJob) -> int:
-    """Return how long a guest gets to shut down: the order's time without what the start needs."""
+    """Return a guest's shutdown timeout: the order's time limit minus the time reserved for the start."""
     return max(SHUT_DOWN, job.timeout_seconds - START_UP)
 
 

@@ -1,4 +1,4 @@
-"""Start programs: the one door to subprocess. An argv, never a shell; a deadline, a process session, bounded output."""
+"""Start programs; the only module that uses subprocess. No shell; always a deadline, a session and output limits."""
 
 import errno
 import os
@@ -20,9 +20,9 @@ DEFAULT_CAP = 8 * 1024 * 1024
 TAIL = 2 * 1024 * 1024
 #: Seconds between asking a program to end and killing it.
 GRACE = 10.0
-#: Seconds to go on reading after a program has ended, because a grandchild may hold the pipe for ever.
+#: Seconds to keep reading after a program has ended, because a grandchild may hold the pipe for ever.
 DRAIN = 2.0
-#: Seconds between two looks at deadlines; also the delay with which a cancel is noticed.
+#: Seconds between deadline checks; also the latency of a cancellation.
 TICK = 0.25
 _CHUNK = 65536
 
@@ -36,7 +36,7 @@ class Done:
     stdout: bytes
     stderr: bytes
     timed_out: bool = False
-    #: True where ``stopping`` asked for the end.
+    #: True if ``stopping`` requested termination.
     stopped: bool = False
     stdout_truncated: bool = False
     stderr_truncated: bool = False
@@ -90,12 +90,12 @@ def run_to_files(
     append: bool = False,
     stdin: bytes | None = None,
 ) -> Done:
-    """Run a program whose output grows in two files of at most ``cap`` bytes, the last line saying where one was cut.
+    """Run a program with its output in two files of at most ``cap`` bytes; a last line marks truncation.
 
-    ``stopping`` is asked every :data:`TICK` seconds; when true the program is ended as at its deadline. ``stdout`` and
-    ``stderr`` of the answer hold the last :data:`TAIL` bytes. ``born`` receives the id of the program's session.
-    With ``append`` both files go on where they end. Without ``stdin`` the program reads from /dev/null. A full disk
-    never ends the program. Raises ProgramMissing, and OSError if a file cannot even be created.
+    ``stopping`` is called every :data:`TICK` seconds; if it returns true, the program is terminated as at its deadline.
+    ``stdout`` and ``stderr`` of the result hold the last :data:`TAIL` bytes. ``born`` receives the program's session
+    ID. ``append`` appends to both files. Without ``stdin`` the program reads from /dev/null. A full disk never stops
+    the program. Raises ProgramMissing, and OSError if a file cannot be created.
     """
     with (
         stdout.open("a+b" if append else "wb", buffering=0) as stdout_file,
@@ -124,10 +124,10 @@ def run_to_files(
 
 
 def daemonize() -> None:
-    """Go on in a grandchild of the caller: own session, / as directory, /dev/null as stdio.
+    """Continue in a grandchild process, with a new session, / as working directory and /dev/null as stdio.
 
-    The first process ends at once, so whoever waits for it knows that the daemon lives. Open files and their locks go
-    along. Call it before any thread is started.
+    The original process exits immediately, which signals to its parent that the daemon is running. Open files and their
+    locks are inherited. Call this before starting any thread.
     """
     if os.fork():
         os._exit(0)
@@ -144,7 +144,7 @@ class _Sink(Protocol):
     """Where one stream goes."""
 
     def take(self, data: bytes, /) -> None:
-        """Accept a piece; never raise."""
+        """Accept a chunk; never raises."""
 
 
 @dataclass
@@ -181,7 +181,7 @@ class _File:
         self._write(data[:room])
 
     def finish(self) -> None:
-        """Mark the cut, inside the cap, and wait for the disk: a result must never outlive its output."""
+        """Mark truncation within the cap, and sync: the output must be on disk before the result."""
         mark = f"\n{TRUNCATION_MARK}\n".encode()
         try:
             if self.truncated:
@@ -198,7 +198,7 @@ class _File:
         return bytes(self.last[-TAIL:])
 
     def _write(self, data: bytes) -> None:
-        """Write what fits; after the first failure note it and let the rest go, so that the program never blocks."""
+        """Write what fits; after the first failure, record it and discard the rest, so the program never blocks."""
         view = memoryview(data)
         while view and self.trouble is None:
             try:
@@ -212,7 +212,7 @@ class _File:
 
 
 def _file(file: IO[bytes], cap: int, append: bool) -> _File:
-    """Return the sink of a stream; one that goes on remembers the end of what is there."""
+    """Return a stream's sink; when appending, it starts with the tail of the existing file."""
     if not append:
         return _File(file, cap)
     size = file.seek(0, os.SEEK_END)
@@ -260,13 +260,13 @@ class _Child:
         self.selector.register(stream, event, sink)
 
     def conduct(self, timeout: float, grace: float, stopping: Callable[[], bool]) -> _End:
-        """Pump until the program and its pipes have ended, or a deadline says that is enough."""
+        """Transfer data until the program and its pipes have ended, or a deadline passes."""
         try:
             while not self._over(time.monotonic()):
                 self._pump()
                 self._enforce(time.monotonic(), timeout, grace, stopping)
         finally:
-            # Without an exit code an exception ends the waiting: a program that nobody waits for must not go on.
+            # No exit code means that an exception ended the wait: do not leave the program running unattended.
             if self.kill_at is not None or self.process.returncode is None:
                 signal_session(self.process.pid, signal.SIGKILL)
                 self._nap()
@@ -363,7 +363,7 @@ def _start(
 
 
 def session_members(leader: int) -> list[int]:
-    """Return the living processes of a session: also those that moved to another process group."""
+    """Return the live processes of a session, including those in other process groups."""
     return [int(entry.name) for entry in Path("/proc").glob("[0-9]*") if _session(entry) == leader]
 
 
@@ -377,7 +377,7 @@ def signal_session(leader: int, number: signal.Signals) -> None:
 
 
 def _session(entry: Path) -> int:
-    """Return a process's session; 0 for one that has ended, even if nobody has collected it yet."""
+    """Return a process's session; 0 for one that has ended, even if it has not been reaped yet."""
     try:
         stat = (entry / "stat").read_bytes()
     except (FileNotFoundError, ProcessLookupError):

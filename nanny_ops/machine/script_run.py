@@ -1,7 +1,7 @@
-"""One run of one script on one target: bring it there, run it, judge its end, remove it; or find a run again.
+"""Run one script on one target: stage, run, evaluate and clean up; or reattach to an existing run.
 
-What runs in a container goes on when ``pct exec`` or this process dies, and keeps its output and exit code in files; a
-run is therefore attached to again instead of being given up, and never begun a second time.
+A script in a container survives the death of ``pct exec`` or this process, and keeps its output and exit code in files.
+A run is therefore reattached rather than abandoned, and never started twice.
 """
 
 import time
@@ -19,20 +19,20 @@ from nanny_ops.protocol.package_list import parse, plain
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.redaction import masked_end
 
-#: Seconds between two requests to a container to end a script, and how often before ``pct`` itself is ended.
+#: Seconds between requests to a container to stop a script, and their number before ``pct`` itself is killed.
 HALT_PAUSE, HALT_TRIES = 3.0, 3
-#: Seconds between two attempts to attach to a run again, and how many in a row may fail.
+#: Seconds between attempts to reattach, and the maximum of consecutive failures.
 REATTACH_PAUSE, REATTACH_TRIES = 5.0, 12
 #: Exit codes with which a container's ``timeout`` ends: its own, and those of a program ended by TERM or KILL.
 ENDED_BY_TIMEOUT = (124, 143, 137)
-#: Exit codes that mean more than a failure, if the script's own notes say so; a stranger's 4 may mean anything.
+#: Exit codes with a special meaning if the script's notes confirm it; another script's 4 may mean anything.
 MEANT = {
     4: ("partial", Outcome.PARTIAL),
     5: ("blocked", Outcome.BLOCKED),
     6: ("quarantined", Outcome.QUARANTINED),
     7: ("disk_full", Outcome.DISK_FULL),
 }
-#: Outcomes after which nothing in the target can be tidied up.
+#: Outcomes after which nothing in the target can be cleaned up.
 UNREACHABLE = (
     Outcome.TARGET_UNKNOWN,
     Outcome.TARGET_STOPPED,
@@ -42,7 +42,7 @@ UNREACHABLE = (
 )
 
 
-#: What is said of a script that was to be ended in a target that does not answer.
+#: The reason reported for a script that cannot be stopped because its target does not respond.
 _STANDS_STILL = {Outcome.TIMED_OUT: "The script's time is over", Outcome.CANCELLED: "The order was cancelled"}
 _GOES_ON = (
     "but the script could not be ended: its target does not answer, as one that a backup has frozen, or keeps it "
@@ -52,7 +52,7 @@ _GOES_ON = (
 
 @dataclass
 class Cancel:
-    """Watch for the wish to cancel; a container is asked to end the script before ``pct exec`` itself is ended."""
+    """Watches for cancellation; a container is asked to stop the script before ``pct exec`` is killed."""
 
     marker: Path
     halt: Callable[[], None]
@@ -63,7 +63,7 @@ class Cancel:
     last: float = field(default=float("-inf"))
 
     def __call__(self) -> bool:
-        """Return True when the program that was started here must end now."""
+        """Return True if the local process must be terminated now."""
         self.wished = self.wished or self.marker.exists()
         if not self.wished or not self.needs_halt:
             return self.wished
@@ -79,7 +79,7 @@ class Cancel:
 
 @dataclass(frozen=True)
 class Verdict:
-    """The outcome and reason of a run, and how its program ended where one was begun."""
+    """The outcome and reason of a run, and how its program ended if it was started."""
 
     outcome: Outcome
     reason: str
@@ -93,7 +93,7 @@ class ScriptRun:
     directory: Path
     target: Target
     cap: int
-    #: Whether ending the program here does not end the script there.
+    #: Whether the script survives when the local process is killed.
     needs_halt: bool
     born: Callable[[int], None] = lambda _leader: None
     log: Callable[[BaseException], None] = lambda _wrong: None
@@ -102,11 +102,11 @@ class ScriptRun:
     start: Callable[..., Done] = run_to_files
     #: Seconds without output until ``silent`` is called, a quarter of the script's own time at most; 0 never.
     stall: float = 0.0
-    #: Takes the seconds, and with what the names of the outputs begin that have stopped growing.
+    #: Receives the seconds, and the filename prefix of the outputs that have stopped growing.
     silent: Callable[[float, str], None] = lambda _seconds, _prefix: None
     #: Called when a stalled script prints again, and when any script ends.
     spoke: Callable[[], None] = lambda: None
-    #: Whether a script may be brought and begun in one go, where that saves a call; a torn one has not begun either.
+    #: Whether a script may be copied and started in one call; a truncated one is still not started.
     at_once: bool = False
 
     def run(self, call: Call, *, begun: Callable[[], None], prefix: str = "") -> Verdict:
@@ -124,7 +124,7 @@ class ScriptRun:
         return self._end(call, done, stopping, prefix)
 
     def resume(self, call: Call, *, prefix: str = "") -> Verdict | None:
-        """Attach to a script that another process has begun, and see it to its end; None where it is gone."""
+        """Attach to a script that another process started and wait for its end; None if it is gone."""
         stopping = self._stopping(call, prefix)
         for _ in range(REATTACH_TRIES):
             standing = self.target.standing(call.job_id)
@@ -137,7 +137,7 @@ class ScriptRun:
         return None
 
     def _tidy(self, call: Call) -> None:
-        """Remove what was brought there; a target that can no longer be reached keeps it."""
+        """Remove the staged files, unless the target is no longer reachable."""
         try:
             self.target.unstage(call)
         except (OSError, MachineError) as error:
@@ -198,7 +198,7 @@ class ScriptRun:
         return Verdict(outcome, reason, done)
 
     def _is_over(self, call: Call, done: Done) -> bool:
-        """Return whether a script whose program here was ended is known to be over there too."""
+        """Return whether a script is known to have ended in the target after its local process was killed."""
         for _ in range(HALT_TRIES):
             standing = self.target.standing(call.job_id)
             if standing in (Standing.ENDED, Standing.GONE):
@@ -209,7 +209,7 @@ class ScriptRun:
         return False
 
     def _reattach(self, call: Call, done: Done, stopping: "_Stopping", prefix: str) -> tuple[Done, Problem | None]:
-        """Attach again as long as the script goes on without the program that was started here."""
+        """Reattach for as long as the script keeps running without its local process."""
         until = self.tick() + self.target.deadline(call)
         for _ in range(REATTACH_TRIES):
             if not (self.needs_halt and _cut_off(done)) or stopping.cancel.wished or self.tick() > until:
@@ -233,13 +233,13 @@ class ScriptRun:
 
 @dataclass
 class _Stopping:
-    """What is asked while a script runs: whether it shall end, and whether it still says something."""
+    """Polled while a script runs: checks for cancellation and for stalls."""
 
     cancel: Cancel
     silence: StallDetector
 
     def __call__(self) -> bool:
-        """Return True when the program that was started here must end now."""
+        """Return True if the local process must be terminated now."""
         self.silence.look()
         return self.cancel()
 
@@ -282,7 +282,7 @@ def _failure(done: Done) -> str:
 
 
 def shell_code(code: int | None) -> int | None:
-    """Write a death by signal as shells and containers do: 128 and the signal's number."""
+    """Convert death by signal to the exit code that shells use: 128 plus the signal number."""
     return 128 - code if code is not None and code < 0 else code
 
 

@@ -1,6 +1,6 @@
-"""Bytes that nothing can change any more, under a name that a program can open (memfd_create(2), F_ADD_SEALS).
+"""Immutable bytes at a path that a program can open (memfd_create(2), F_ADD_SEALS).
 
-What lies on a disk may be another thing when it is read a second time; what was verified is put here and run from here.
+A file on disk may change between verification and execution, so verified scripts are run from here.
 """
 
 import fcntl
@@ -14,7 +14,7 @@ _SEALS = fcntl.F_SEAL_WRITE | fcntl.F_SEAL_GROW | fcntl.F_SEAL_SHRINK | fcntl.F_
 
 @contextmanager
 def sealed(content: bytes) -> Iterator[Path]:
-    """Yield a path, good as long as this process lives and the block lasts. Raises OSError where memory is short."""
+    """Yield a path that is valid inside the block while this process lives. Raises OSError if memory is short."""
     descriptor = os.memfd_create("nanny-script", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
     try:
         with os.fdopen(os.dup(descriptor), "wb") as file:

@@ -7,12 +7,12 @@ from nanny_ops.machine.run import session_members
 
 
 def mark(leader: int) -> str:
-    """Return one line that names a living session for good: boot, number and start of its leader."""
+    """Return one line that uniquely identifies a live session: boot ID, session ID and its leader's start time."""
     return f"{identity()} {leader} {_start(leader)}\n"
 
 
 def living(text: str) -> int | None:
-    """Return the number of a marked session that still has a living process, None if it has ended."""
+    """Return the ID of a marked session if it still has a live process, else None."""
     words = text.split()
     if len(words) != 3 or words[0] != identity() or not words[1].isdigit():
         return None

@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass
 
-#: Bytes of a file that the kernel looks at.
+#: Bytes of a file that the kernel reads.
 KERNEL_BUFFER = 256
 
 
 @dataclass(frozen=True)
 class Interpreter:
-    """The program that runs a script, and the at most one argument that the kernel hands it before the script."""
+    """A script's interpreter, and the optional argument that the kernel passes before the script's path."""
 
     path: str
     argument: str | None = None

@@ -1,7 +1,7 @@
 """Check an Ed25519 signature with OpenSSL's own program.
 
-OpenSSL 3 is on every Proxmox VE node and on Debian from 12 on. A child process of some milliseconds costs the daemon
-nothing, while a library for it would stay in its memory for good; and nobody writes cryptography of their own here.
+OpenSSL 3 is on every Proxmox VE node and on Debian 12 and later. A child process takes a few milliseconds, whereas a
+library would stay in the daemon's memory; and this project implements no cryptography itself.
 """
 
 import tempfile
@@ -13,17 +13,17 @@ from nanny_ops.machine.verbs import SignatureCheck, VerifySignature
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, encode
 
 PROGRAM = "openssl"
-#: Seconds for one check, and bytes of its words that are read.
+#: Timeout of one check in seconds, and maximum bytes of its output.
 DEADLINE, CAP = 20.0, 4096
-#: Only what the system installed is asked, and it speaks English.
+#: Use only the system's OpenSSL, with English messages.
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C"}
 GOOD, BAD = b"Signature Verified Successfully", b"Signature Verification Failure"
-#: What stands before the 32 bytes of an Ed25519 key in its X.509 form (RFC 8410, section 4).
+#: The prefix of the 32 bytes of an Ed25519 key in its X.509 form (RFC 8410, section 4).
 _PREFIX = bytes.fromhex("302a300506032b6570032100")
 
 
 def verify(verb: VerifySignature, program: str = PROGRAM) -> SignatureCheck:
-    """Return whether the key signed the message. Raises MachineError where that cannot be found out here."""
+    """Return whether the key signed the message. Raises MachineError if that cannot be checked."""
     if len(verb.public_key) != KEY_SIZE or len(verb.signature) != SIGNATURE_SIZE:
         return SignatureCheck(valid=False)
     try:
@@ -35,7 +35,7 @@ def verify(verb: VerifySignature, program: str = PROGRAM) -> SignatureCheck:
 
 
 def _argv(program: str, directory: Path, verb: VerifySignature) -> list[str]:
-    """Lay down key, message and signature; OpenSSL 3.0 reads no message from a pipe here."""
+    """Write key, message and signature to files; OpenSSL 3.0 cannot read this message from a pipe."""
     key, message, signature = (directory / name for name in ("key", "message", "signature"))
     text = encode(_PREFIX + verb.public_key)
     key.write_text(f"-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n")
@@ -46,7 +46,7 @@ def _argv(program: str, directory: Path, verb: VerifySignature) -> list[str]:
 
 
 def _verdict(done: Done) -> bool:
-    """Believe only one of the two sentences together with its exit code."""
+    """Accept only one of the two known messages with its matching exit code."""
     if done.exit_code == 0 and GOOD in done.stdout:
         return True
     if done.exit_code == 1 and BAD in done.stdout + done.stderr:

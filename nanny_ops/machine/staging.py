@@ -1,4 +1,4 @@
-"""Make a release ready beside the running version: checked before anything is unpacked, whole or not there at all."""
+"""Install a release next to the running version: verified before unpacking, and atomically."""
 
 import errno
 import fcntl
@@ -34,7 +34,7 @@ from nanny_ops.protocol.release import (
 )
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, release_message
 
-#: Free bytes that must be there beyond five times the archive: wheels grow when they are unpacked.
+#: Free bytes required in addition to five times the archive's size: wheels grow when unpacked.
 RESERVE, GROWTH = 64 * 2**20, 5
 #: Seconds for one program of the installation.
 DEADLINE = 900.0
@@ -63,8 +63,8 @@ def stage(
 ) -> str:
     """Install a release and return its version's name; one that is installed already is left as it is.
 
-    With a ``uid`` only that user's archive is taken.
-    Raises VerbRefused with the order's outcome, MachineError where it may be asked again later.
+    With a ``uid``, the archive must belong to that user. Raises VerbRefused with the order's outcome, MachineError if a
+    later retry may succeed.
     """
     if not is_version(order.version) or not _SHA256.fullmatch(order.sha256):
         raise refusal("The release's version or SHA-256 is malformed.", Outcome.REFUSED)
@@ -93,7 +93,7 @@ def stage(
 
 
 def rehearse(order: TryUpdate, find: Callable[[], Versions | None] = found, run: Run = run) -> UpdateTried:
-    """Let a staged version try itself in this process's surroundings. Raises MachineError."""
+    """Run a staged version's self-test in this process's environment. Raises MachineError."""
     versions = find()
     if versions is None or order.version not in versions.installed().values():
         raise MachineError(f"There is no version {order.version[:64]} to try.")
@@ -106,7 +106,7 @@ def rehearse(order: TryUpdate, find: Callable[[], Versions | None] = found, run:
 
 
 def check_signatures(order: StageUpdate, verify: Callable[[VerifySignature], SignatureCheck]) -> None:
-    """Count the signatures that hold. Raises VerbRefused."""
+    """Check that enough signatures are valid. Raises VerbRefused."""
     message, good = release_message(order.release_id, order.sha256), set[str]()
     for signed in order.signatures:
         key = decode(signed.public_key, KEY_SIZE, "public_key")
@@ -124,7 +124,7 @@ def refusal(sentence: str, outcome: Outcome = Outcome.UPDATE_FAILED) -> VerbRefu
 
 
 def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None) -> None:
-    """Copy the archive to where nobody else writes, and check the copy."""
+    """Copy the archive to a directory that no other user can write, and verify the copy."""
     descriptor = os.open(order.path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
     checksum = hashlib.sha256()
     with os.fdopen(descriptor, "rb") as source, target.open("xb") as copy:
@@ -196,7 +196,7 @@ def _unused(versions: Versions, keep: set[str], processes: Path) -> None:
 
 @contextmanager
 def alone(versions: Versions) -> Iterator[None]:
-    """Keep what changes versions from each other. Raises MachineError while another process is at it."""
+    """Hold the lock for changing versions. Raises MachineError if another process holds it."""
     with (versions.prefix / ".lock").open("w") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -1,6 +1,6 @@
-"""Notice that a script which runs has printed nothing for long: its output files have stopped growing.
+"""Detect a stalled script: its output files have stopped growing.
 
-What was noticed stands in a small file of the job while it lasts, so that people learn of it before the end.
+While a stall lasts it is recorded in a small file of the job, so that users see it before the job ends.
 """
 
 import time
@@ -21,7 +21,7 @@ LINE, CAP = 200, 4096
 
 @dataclass
 class StallDetector:
-    """Watches files of at most ``cap`` bytes; ``limit`` and ``longest`` in seconds, a ``limit`` of 0 never notices."""
+    """Watches files of at most ``cap`` bytes; ``limit`` and ``longest`` in seconds, a ``limit`` of 0 disables it."""
 
     files: Sequence[Path]
     limit: float
@@ -77,7 +77,7 @@ class Notice:
 
 
 def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> str:
-    """Write down in a job's directory that its script is silent, and return the sentence. Raises OSError."""
+    """Record a stall in a job's directory and return its message. Raises OSError."""
     since = clock.stamp(now - timedelta(seconds=seconds))
     last = [line for name in ("stdout", "stderr") for line in _last_lines(directory / f"{prefix}{name}")]
     suffix = f" Its last words: {' | '.join(last)}" if last else " It has said nothing at all."
@@ -88,7 +88,7 @@ def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> s
 
 
 def read(directory: Path) -> str:
-    """Return the sentence about a silence that lasts, empty where there is none."""
+    """Return the message about a current stall; empty if there is none."""
     try:
         with (directory / NAME).open("rb") as file:
             return plain(file.read(CAP).decode("utf-8", "replace"))

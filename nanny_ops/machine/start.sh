@@ -1,6 +1,6 @@
 #!/bin/sh
-# Before each start of the agent, as root: counts the starts of a version on trial, and goes back to the version before
-# when it has not proved itself by then. With arguments it starts the agent after that, where no systemd does.
+# Runs as root before each start of the agent: counts the starts of a version on trial, and rolls back to the previous
+# version if it is not confirmed in time. With arguments it then starts the agent, for systems without systemd.
 set -u
 limit=3
 prefix=${0%/*}
@@ -11,7 +11,7 @@ give_back() {
     [ -d "$prefix/versions/$before/bin" ] || return 0
     rm -f "$prefix/.current.back"
     ln -s "versions/$before" "$prefix/.current.back" && mv -fT "$prefix/.current.back" "$prefix/current" || return 0
-    # On a full disk the sentence may be lost, the file is not: its being there is what counts.
+    # On a full disk the message may be lost but not the file, and only its existence matters.
     printf '%s\n' "$1" >"$trial/returned"
     printf 'nanny-agent: %s\n' "$1" >&2
 }

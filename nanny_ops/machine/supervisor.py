@@ -1,7 +1,7 @@
 """The process that carries out one job of any kind, from its order to its result, and outlives the agent.
 
-Its call: ``python -m nanny_ops.machine.supervisor FOLDER SEAL``; with ``--in-unit`` systemd has started it for this
-job alone, waits until it reports that it is ready, and keeps what it logs.
+Usage: ``python -m nanny_ops.machine.supervisor FOLDER SEAL``. ``--in-unit`` means that systemd started it for this job,
+waits for its readiness notification, and collects its log.
 """
 
 import contextlib
@@ -67,13 +67,13 @@ class Supervisor:
     now: Callable[[], datetime] = clock.now
     connect: Connect = access.connect
     pace: Pace = field(default_factory=Pace)
-    #: How time passes while a script runs, and what runs a program whose output grows in files.
+    #: The clock used while a script runs, and the function that runs a program with its output in files.
     script_pace: Pace = field(default_factory=Pace)
     start: Callable[..., Done] = run_to_files
     open_journal: Callable[[Path, Callable[[], datetime]], Journal] = Journal
 
     def supervise(self) -> None:
-        """Carry the job out, or go on where another supervisor was killed. The caller holds the job's lock."""
+        """Run the job, or resume it after another supervisor was killed. The caller holds the job's lock."""
         if (self.directory / "result.json").exists():
             return
         began = self.now()
@@ -120,10 +120,10 @@ class Supervisor:
         return drain(self.directory, job, path, self.connect)
 
     def _occupy(self, job: Job, stack: ExitStack, *, begun: bool) -> str:
-        """Hold the target until the stack ends; return why it cannot be had.
+        """Lock the target until the stack exits; return the reason if it is busy.
 
-        First the lock, then the check for what runs without one: a script that lost its supervisor, a reboot under way.
-        A script that was begun is seen to its end anyway, and a reboot that was begun only has to be watched.
+        Takes the lock, then checks for work that runs without one: an orphaned script, or a reboot in progress. A
+        script that has already started is finished regardless, and a started reboot only has to be monitored.
         """
         reboots = isinstance(job, RebootJob)
         if reboots and begun:
@@ -149,7 +149,7 @@ class Supervisor:
         return _result(verdict, workflow.report(verdict))
 
     def _begin(self, workflow: Workflow, job: ScriptJob) -> Verdict:
-        """Go the whole way; a job without a plan has no steps around its script, and asks Proxmox VE nothing."""
+        """Run all steps; a job without a plan only runs its script and does not call Proxmox VE."""
         if job.plan is not None:
             workflow.context.journal.note(seal=self.seal, began=clock.stamp(self.now()))
             return workflow.run()
@@ -214,7 +214,7 @@ class Supervisor:
         return qemu.Qemu(job.vmid, VmExec(api, job.vmid, self.pace), jobs_dir, self.environ, self.pace.sleep)
 
     def _proxmox(self, stack: ExitStack) -> tuple[Api | None, str, Path, str]:
-        """Return the API, the name of this node there and where its cluster's files are, or why there is none."""
+        """Return the API client, this node's name and the cluster file system's path, or why there is no API."""
         try:
             found = access.read(self.directory.parent)
             if found is None:
@@ -235,13 +235,13 @@ class Supervisor:
         return _judge(context.job, context.scripts.run(call, begun=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> Verdict | None:
-        """Find a script again that another supervisor has begun; what it left on this host ends first."""
+        """Reattach to a script that another supervisor started, after its leftover local processes have ended."""
         self._await_orphan(context, kill=context.job.vmid is not None)
         verdict = context.scripts.resume(call)
         return None if verdict is None else _judge(context.job, verdict)
 
     def _await_orphan(self, context: JobContext, *, kill: bool) -> None:
-        """Wait for the session that runs the script here; a client of ``pct exec`` is killed, as the script goes on."""
+        """Wait for the script's local session; a ``pct exec`` client is killed, since the script survives that."""
         try:
             session = (self.directory / "session").read_text()
         except FileNotFoundError:
@@ -257,7 +257,7 @@ class Supervisor:
                 return
 
     def _remember(self, leader: int) -> None:
-        """Write down which session runs the script, for a supervisor that follows this one."""
+        """Record the script's session for a later supervisor."""
         try:
             (self.directory / "session").write_text(mark(leader))
         except OSError as error:  # the script runs by now, and goes on
@@ -269,7 +269,7 @@ class Supervisor:
             file.writelines(traceback.format_exception(error))
 
     def confess(self, error: BaseException) -> None:
-        """Write down that this process itself broke; its trace comes second, where there is room."""
+        """Record that this process crashed; the traceback is written afterwards, if there is space."""
         now = clock.stamp(self.now())
         reason = f"The supervisor of the job broke: {type(error).__name__}: {error}"[:1000]
         result = JobResult(outcome=Outcome.AGENT_ERROR.value, reason=reason, started_at=now, finished_at=now)
@@ -278,7 +278,7 @@ class Supervisor:
 
 
 def _judge(job: ScriptJob, verdict: Verdict) -> Verdict:
-    """Return a script's result; one that prints any text has done its work if it ends with 0."""
+    """Return a script's result; a script with free-form output has succeeded if it exits with 0."""
     if job.output == "text" and verdict.outcome in (Outcome.BAD_OUTPUT, Outcome.NOTHING_TO_DO, Outcome.OK):
         return replace(verdict, outcome=Outcome.OK, reason="The script ended with exit code 0.")
     return verdict
@@ -298,7 +298,7 @@ def _result(verdict: Verdict, report: PatchReport | None = None) -> JobResult:
 
 
 def main(argv: list[str], environ: MutableMapping[str, str] = os.environ) -> int:
-    """Take the job's lock, leave the caller, and carry the job out; the exit code is for the launcher only."""
+    """Take the job's lock, detach from the caller, and carry the job out; the exit code is for the launcher only."""
     directory = Path(argv[1])
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
     return see_to(directory, argv[2], environ, lambda code: None if code else _settle(argv[3:], environ))

@@ -18,9 +18,9 @@ from nanny_ops.protocol.package_list import plain
 
 Run = Callable[..., Done]
 
-#: Seconds for one short errand through pct; each starts a large Perl program, and a frozen container never answers.
+#: Timeout in seconds of a short pct call; each starts a large Perl program, and a frozen container never responds.
 ERRAND = 60.0
-#: Seconds the container's own ``timeout`` gets to do its work before the client of ``pct exec`` is given up.
+#: Seconds allowed for the container's own ``timeout`` to act before the ``pct exec`` client is killed.
 MARGIN = 30.0
 #: Seconds beyond those of a short command, for ``pct`` itself.
 COMMAND_MARGIN = 10.0
@@ -63,10 +63,10 @@ class Standing(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class Call:
-    """One script to be run: where it lies here, how, and for how many seconds at most.
+    """A script to run: its local path, its invocation, and its time limit in seconds.
 
-    ``sealed`` holds the bytes that were verified and cannot be changed; ``script`` is the file for a program that
-    carries it elsewhere, where it is verified again.
+    ``sealed`` holds the verified, immutable bytes; ``script`` is the file to copy to a guest, where it is verified
+    again.
     """
 
     job_id: str
@@ -82,37 +82,40 @@ class Target(Protocol):
     """A place where a script can be run."""
 
     def stage(self, call: Call, /) -> Problem | None:
-        """Bring the script there and check that it can run; nothing of it is executed."""
+        """Copy the script to the target and check that it can run, without executing it."""
 
     def argv(self, call: Call, /) -> list[str]:
-        """Return what to start here so that the script runs there."""
+        """Return the local command that runs the script in the target."""
 
     def hand_over(self, call: Call, /) -> tuple[list[str], bytes] | None:
-        """Return what to start here, and its input, to bring, verify and run the script in one go; None: stage it."""
+        """Return a command and its input that copy, verify and run the script in one call.
+
+        None to use :meth:`stage`.
+        """
 
     def deadline(self, call: Call, /) -> float:
-        """Return the seconds after which what was started here is given up."""
+        """Return the timeout of the local command in seconds."""
 
     def environment(self) -> Mapping[str, str]:
-        """Return the environment of what is started here."""
+        """Return the environment of the local command."""
 
     def halt(self, job_id: str, /) -> None:
-        """End the script and its children where ending our own process does not."""
+        """Kill the script and its children, if killing the local process does not."""
 
     def explain(self, done: Done, /) -> Problem | None:
-        """Return a cause of the end that is in the target and not in the script."""
+        """Return the cause of a failure if it is the target's and not the script's."""
 
     def unstage(self, call: Call, /) -> None:
         """Remove what :meth:`stage` left there."""
 
     def standing(self, job_id: str, /) -> Standing:
-        """Say how a run stands of which nothing is heard any more."""
+        """Return the state of a run whose connection was lost."""
 
     def follow(self, job_id: str, known: tuple[int, int], /) -> list[str]:
-        """Return what to start here to hear the rest of a run: ``known`` bytes of its two outputs are here already."""
+        """Return the local command that relays the rest of a run; ``known`` bytes of its outputs were already read."""
 
     def command(self, argv: Sequence[str], seconds: float, /) -> Done:
-        """Run a short command there, which leaves nothing running. Raises ProgramMissing."""
+        """Run a short command in the target, leaving no process behind. Raises ProgramMissing."""
 
 
 @dataclass(frozen=True)
@@ -122,7 +125,7 @@ class Here:
     path: str = os.defpath
 
     def stage(self, call: Call) -> Problem | None:
-        """Check that the interpreter is there."""
+        """Check that the interpreter exists."""
         if not os.access(call.interpreter.path, os.X_OK):
             return interpreter_missing(call.interpreter.path, "this host")
         wanted = call.interpreter.looked_up
@@ -131,11 +134,11 @@ class Here:
         return None
 
     def argv(self, call: Call) -> list[str]:
-        """Return the interpreter's call."""
+        """Return the interpreter's command line."""
         return [*call.interpreter.argv, str(call.sealed), *call.arguments]
 
     def hand_over(self, call: Call) -> None:
-        """Leave it at :meth:`stage`, which costs nothing here."""
+        """Return None, so :meth:`stage` is used, which costs nothing on the host."""
 
     def deadline(self, call: Call) -> float:
         """Return the order's own limit."""
@@ -148,16 +151,16 @@ class Here:
         return {**SCRIPT_ENVIRONMENT, "PATH": ":".join(own + more)}
 
     def halt(self, job_id: str) -> None:
-        """Do nothing: ending our own process has ended its session."""
+        """Do nothing: the script's session was killed with the local process."""
 
     def explain(self, done: Done) -> Problem | None:
-        """Find no cause outside the script."""
+        """Return None: the host has no causes outside the script."""
 
     def unstage(self, call: Call) -> None:
         """Do nothing: the script was never copied."""
 
     def standing(self, job_id: str) -> Standing:
-        """Know of nothing: what a script here says goes to whoever began it, and to nobody else."""
+        """Report the run as gone: on the host, only the process that started a script receives its output."""
         del job_id
         return Standing.GONE
 
@@ -180,7 +183,7 @@ class Lxc:
     run: Run = run
 
     def stage(self, call: Call) -> Problem | None:
-        """Bring the script into a private folder of the container and verify it there, all in one ``pct exec``."""
+        """Copy the script into a private folder of the container and verify it there, all in one ``pct exec``."""
         try:
             return self._receive(call)
         except ProgramMissing:
@@ -200,7 +203,7 @@ class Lxc:
         return self._exec(*self._clean(), *launcher, *self._inner(call))
 
     def hand_over(self, call: Call) -> tuple[list[str], bytes]:
-        """Return the ``pct exec`` that takes the verified bytes by its input, looks at them again, and runs them."""
+        """Return the ``pct exec`` that reads the verified bytes from stdin, verifies them again, and runs them."""
         arguments = [folder(call.job_id), call.interpreter.path, call.interpreter.looked_up, call.sha256]
         words = [
             "sh",
@@ -222,7 +225,7 @@ class Lxc:
         return self.environ
 
     def halt(self, job_id: str) -> None:
-        """End the script's whole session inside the container; ending ``pct exec`` does not."""
+        """Kill the script's whole session inside the container; killing ``pct exec`` does not."""
         self._errand(*self._exec("sh", "-c", container_scripts.HALT, "sh", folder(job_id)))
 
     def explain(self, done: Done) -> Problem | None:
@@ -247,7 +250,7 @@ class Lxc:
         self._errand(*self._exec("rm", "-rf", "--", folder(call.job_id)))
 
     def standing(self, job_id: str) -> Standing:
-        """Ask the container."""
+        """Query the container."""
         done = self._errand(*self._exec("sh", "-c", container_scripts.STANDING, "sh", folder(job_id)))
         word = done.stdout.decode("utf-8", "replace").strip()
         return Standing(word) if done.exit_code == 0 and word in set(Standing) else Standing.UNHEARD
@@ -335,7 +338,7 @@ class Lxc:
 
 
 def answers(stdout: bytes) -> dict[str, str]:
-    """Read the words and values that VERIFY prints."""
+    """Parse the keys and values that VERIFY prints."""
     pairs = (line.partition(" ") for line in stdout.decode("utf-8", "replace").splitlines())
     return {word: value for word, _, value in pairs}
 
@@ -346,15 +349,15 @@ def folder(job_id: str) -> str:
 
 
 def interpreter_missing(name: str, where: str) -> Problem:
-    """Say that the script's ``#!`` names a program that is not there."""
+    """Return the problem that the script's ``#!`` interpreter does not exist."""
     hint = " Its lines end as on Windows." if name.endswith("\r") else ""
     return Problem(Outcome.INTERPRETER_MISSING, f"The script wants {name.rstrip()}, which {where} does not have.{hint}")
 
 
 def choose(vmid: int | None, environ: Mapping[str, str], run: Run = run) -> Target:
-    """Return the target of an order; ``environ`` is the supervisor's own environment, ``run`` carries out errands.
+    """Return an order's target; ``environ`` is the supervisor's environment, ``run`` runs short commands.
 
-    pct hands its own environment on to the container, whose root may read it: of ours it gets the PATH and no more.
+    pct passes its environment to the container, whose root can read it, so it gets only PATH from ours.
     """
     path = environ.get("PATH", os.defpath)
     return Here(path) if vmid is None else Lxc(vmid, {"PATH": path, "LC_ALL": "C"}, run)

@@ -1,8 +1,8 @@
-"""Whether something is at work on a target already: one job at a time, and none beside a reboot of what it runs on.
+"""Check whether a target is busy: one job at a time, and none while its host reboots.
 
-A check before a job is written counts every job at work. A supervisor that holds the target's lock counts only what
-goes on without one, as a script that has lost its supervisor: else two that start in the same instant would each give
-way to the other.
+The check before a job is written counts every running job. A supervisor that holds the target's lock counts only work
+that runs without the lock, such as an orphaned script; otherwise two supervisors that start at the same time would each
+yield to the other.
 """
 
 import time
@@ -15,13 +15,13 @@ from nanny_ops.machine.job_store import JobEntry, list_open
 from nanny_ops.machine.verbs import Job, JobPhase, PruneJob, RebootJob, RestartJob
 from nanny_ops.protocol.operation import Outcome
 
-#: Finds the jobs below a folder that are in the way of another.
+#: Finds the jobs in a directory that block another job.
 Find = Callable[[Path], list[JobEntry]]
 _WORK = {RebootJob.kind: "reboot", PruneJob.kind: "removal of snapshots", RestartJob.kind: "restart"}
 
 
 def at_work(jobs_dir: Path) -> list[JobEntry]:
-    """Return the jobs that run, from their first step on: a backup or a hook is work, too."""
+    """Return the running jobs, from their first step on, including backups and hooks."""
     return [
         item
         for item in list_open(jobs_dir)
@@ -30,14 +30,14 @@ def at_work(jobs_dir: Path) -> list[JobEntry]:
 
 
 def without_supervisor(jobs_dir: Path) -> list[JobEntry]:
-    """Return the jobs whose script goes on here although its supervisor was killed, and reboots under way."""
+    """Return the jobs whose script still runs although its supervisor was killed, and reboots in progress."""
     return [item for item in list_open(jobs_dir) if _reboots(jobs_dir, item, job.is_orphaned(jobs_dir, item.job_id))]
 
 
 def demand_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
-    """Raise VerbRefused while another job is at work on the same target, or one of the two reboots the host.
+    """Raise VerbRefused if another job is running on the same target, or either job reboots the host.
 
-    A removal of snapshots waits for every job that is not over, as it may still set the guest back to one.
+    A snapshot removal waits for every unfinished job, which may still roll the guest back to a snapshot.
     """
     find = find or (list_open if isinstance(order, PruneJob) else at_work)
     for other in find(jobs_dir):
@@ -49,7 +49,7 @@ def demand_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
 
 
 def recover_lost(jobs_dir: Path, order: Job, recover: Callable[[Path, str], object] = job.recover) -> None:
-    """Recover jobs of the same target that lost their supervisor: in a guest their scripts may still be at work."""
+    """Recover jobs of the same target that lost their supervisor: in a guest their scripts may still be running."""
     for other in list_open(jobs_dir):
         same = other.job_id != order.job_id and other.vmid == order.vmid
         if same and job.get_state(jobs_dir, other.job_id).phase is JobPhase.LOST:
@@ -57,10 +57,9 @@ def recover_lost(jobs_dir: Path, order: Job, recover: Callable[[Path, str], obje
 
 
 def _reboots(jobs_dir: Path, entry: JobEntry, runs: bool) -> bool:
-    """Return whether a job is at work, as ``runs`` says; a reboot that was begun depends on its target.
+    """Return whether a job is active according to ``runs``; for a started reboot that depends on its target.
 
-    That goes on without its supervisor, which the host takes down with it, until its time is over or the host has
-    started anew.
+    A host reboot kills its supervisor, and stays active until its time limit or until the host has booted again.
     """
     started = jobs_dir / entry.job_id / "started"
     if entry.kind != RebootJob.kind or not started.exists():

@@ -1,8 +1,8 @@
-"""Locks on targets: held by the process that is at work on one, for as long as it is, whoever began it.
+"""Target locks, held by the process that works on a target for as long as it does, regardless of who started it.
 
-They lie beside the jobs folder. ``machine.lock`` is held by all together, and by a reboot of the host alone;
-``host.lock`` and one for each guest have one holder, which writes its order's id into it. The kernel lets go of them
-when their holder ends, however that happens; programs that it starts do not inherit them.
+They are stored next to the jobs directory. ``machine.lock`` is shared by all jobs and exclusive for a host reboot.
+``host.lock`` and the per-guest locks have one holder, which writes its order's ID into the file. The kernel releases
+them when the holder exits for any reason; child programs do not inherit them.
 """
 
 import contextlib
@@ -16,14 +16,14 @@ from nanny_ops.errors import VerbRefused
 from nanny_ops.protocol.operation import Outcome
 
 MACHINE, HOST = "machine", "host"
-#: Tries and seconds between them: someone who only looks holds a lock for microseconds.
+#: Attempts and seconds between them: a status check holds a lock for microseconds.
 TRIES, PAUSE = 50, 0.02
 #: Bytes of a holder's name that are read.
 CAP = 256
 
 
 def folder_of(jobs_dir: Path) -> Path:
-    """Return where the locks of the targets of a folder of jobs lie: beside it."""
+    """Return the directory of the target locks, next to the jobs directory."""
     return jobs_dir.with_name("targets")
 
 
@@ -36,7 +36,7 @@ def for_job(jobs_dir: Path, job_id: str, vmid: int | None) -> Iterator[None]:
 
 @contextlib.contextmanager
 def for_reboot(jobs_dir: Path, reboot_id: str, vmid: int | None) -> Iterator[None]:
-    """Hold the target of a reboot, of the host everything. Raises VerbRefused as above, OSError."""
+    """Lock a reboot's target; for the host, all targets. Raises VerbRefused as above, OSError."""
     if vmid is None:
         with _held(jobs_dir, MACHINE, reboot_id):
             yield

@@ -1,8 +1,8 @@
-"""When something may begin: windows of the week by the wall clock of one time zone.
+"""Times at which work may start: weekly windows in the local time of one zone.
 
 A window is written ``mon-fri 22:00-05:00``, ``sat,sun`` (whole days) or ``01:30-04:00`` (every day). One that ends
-before it starts reaches into the next day, which need not be named. The wall clock decides: an hour that is skipped in
-spring never comes, one that comes twice in autumn counts both times.
+before it starts extends into the next day, which need not be listed. An hour skipped in spring never matches; one
+repeated in autumn matches both times.
 """
 
 import re
@@ -16,7 +16,7 @@ from nanny_ops.errors import SettingsError
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 #: Minutes of a day.
 DAY = 24 * 60
-#: How far ahead a permitted time is looked for: a window once a week may fall into an hour that is skipped.
+#: How far ahead to search for a permitted time: a weekly window may fall into a skipped hour.
 HORIZON = timedelta(days=15)
 MINUTE = timedelta(minutes=1)
 _DAYS = r"[a-z]{3}(?:-[a-z]{3})?(?:,[a-z]{3}(?:-[a-z]{3})?)*"
@@ -33,7 +33,7 @@ class Window:
     end: int
 
     def covers(self, day: int, minute: int) -> bool:
-        """Return whether a minute of a day is in it, be it that it started the day before."""
+        """Return whether a minute of a day is in the window, including one that started the day before."""
         today = day in self.days and self.start <= minute < self.end
         return today or ((day - 1) % 7 in self.days and minute + DAY < self.end)
 
@@ -52,7 +52,7 @@ class Times:
         return any(window.covers(local.weekday(), local.hour * 60 + local.minute) for window in self.windows)
 
     def change(self, now: datetime) -> datetime | None:
-        """Return the next whole minute, in the zone, that is unlike now; None where there is none within two weeks."""
+        """Return the next minute, in the zone, at which :meth:`allow` changes; None if not within two weeks."""
         allowed = self.allow(now)
         moment = now.astimezone(UTC).replace(second=0, microsecond=0)
         for _ in range(HORIZON // MINUTE):

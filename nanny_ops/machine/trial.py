@@ -1,7 +1,7 @@
 """A version on trial: a folder ``PREFIX/trial`` that the starter can read without any Python.
 
 ``to`` and ``from`` name versions, ``boots`` counts the starts since the switch, ``order`` describes the update.
-``returned`` or ``confirmed`` end the trial; whoever has reported its result removes the folder.
+``returned`` or ``confirmed`` end the trial; the folder is removed after the result was reported.
 """
 
 import json
@@ -21,13 +21,13 @@ SOURCE = "start.sh"
 
 
 def equip(versions: Versions) -> None:
-    """Put this version's starter beside the versions: the one that is known to work counts the next one's starts."""
+    """Install this version's starter next to the versions, so that known-good code counts the next one's starts."""
     write(versions.prefix / START, (resources.files("nanny_ops") / "machine" / SOURCE).read_text())
     (versions.prefix / START).chmod(0o755)
 
 
 def begin(versions: Versions, order: SwitchUpdate, to: str) -> None:
-    """Write down that a version is on trial; the switch comes after. Raises OSError."""
+    """Record that a version is on trial, before the switch. Raises OSError."""
     folder, new = versions.prefix / TRIAL, versions.prefix / f".{TRIAL}.new"
     for old in (folder, new):
         shutil.rmtree(old, ignore_errors=True)
@@ -61,19 +61,19 @@ def look(versions: Versions) -> UpdateState:
 
 
 def confirm(versions: Versions) -> None:
-    """End the trial well. Raises OSError."""
+    """Mark the trial as successful. Raises OSError."""
     write(versions.prefix / TRIAL / UpdatePhase.CONFIRMED, "\n")
 
 
 def give_back(versions: Versions, reason: str) -> None:
-    """Return to the version before. Raises OSError, MachineError."""
+    """Roll back to the previous version. Raises OSError, MachineError."""
     folder = versions.prefix / TRIAL
     versions.switch(_line(folder / "from"))
     write(folder / UpdatePhase.RETURNED, reason + "\n")
 
 
 def end(versions: Versions) -> None:
-    """Forget the trial."""
+    """Delete the trial's directory."""
     shutil.rmtree(versions.prefix / TRIAL, ignore_errors=True)
 
 
@@ -83,13 +83,13 @@ def failed(versions: Versions) -> list[str]:
 
 
 def remember(versions: Versions, sha256: str) -> None:
-    """Refuse a release from now on. Raises OSError."""
+    """Record a release as failed, so that it is refused from now on. Raises OSError."""
     kept = [*(version for version in failed(versions) if version != sha256), sha256]
     write(versions.prefix / FAILED, json.dumps({"sha256": kept[-MOST_FAILED:]}) + "\n")
 
 
 def forgive(versions: Versions, sha256: str) -> None:
-    """Do not refuse a release any more: it has worked. Raises OSError."""
+    """Remove a release from the failed ones, since it has worked. Raises OSError."""
     kept = [version for version in failed(versions) if version != sha256]
     if kept != failed(versions):
         write(versions.prefix / FAILED, json.dumps({"sha256": kept}) + "\n")

@@ -1,4 +1,4 @@
-"""Keys that this machine trusts to sign scripts: the record of one, the owner's file, and whose signatures count."""
+"""Keys that this machine trusts to sign scripts: their record type, the owner's file, and whose signatures count."""
 
 import os
 import re
@@ -14,9 +14,9 @@ from nanny_ops.protocol.signature import KEY_SIZE, MOST_KEYS, Origin, decode, ke
 
 #: The owner's file where no setting names another one.
 LOCAL = Path("/etc/nanny-ops/trusted-keys")
-#: Bytes of a file of keys, at most.
+#: Maximum size of a key file in bytes.
 CAP = 256 * 1024
-#: Between words stand blanks, or what a spreadsheet writes; neither is part of a key.
+#: Field separators: blanks, or those that a spreadsheet writes; none can be part of a key.
 _WORD = re.compile(r"""[^\s,;"']+""")
 How = Literal["enrolment", "first-refresh", "endorsement", "file"]
 
@@ -30,9 +30,9 @@ class TrustedKey:
     origin: Origin
     how: How
     since: str = ""
-    #: The keys that vouched for it, where it came by endorsement.
+    #: The keys that endorsed it, if it was added by endorsement.
     vouched_by: list[str] = field(default_factory=list)
-    #: A retired key stays here, so that it is never taken again.
+    #: A retired key is kept, so that it is never accepted again.
     retired: bool = False
 
     @property
@@ -44,8 +44,8 @@ class TrustedKey:
 def usable(keys: Sequence[TrustedKey], policy: Policy) -> dict[str, TrustedKey]:
     """Return the keys whose signatures count, by name.
 
-    Under the policy ``offline`` a key counts only if it lies elsewhere than on the control plane and was there at
-    enrolment, is in the owner's file, or was vouched for by enough keys of which the same is true.
+    Under the policy ``offline`` a key counts only if it is not stored on the control plane and was present at
+    enrolment, is in the owner's file, or was endorsed by enough keys that meet the same condition.
     """
     strict = policy.signatures == OFFLINE
     fit = [key for key in keys if not strict or (key.origin == "offline" and key.how != "first-refresh")]
@@ -60,9 +60,9 @@ def usable(keys: Sequence[TrustedKey], policy: Policy) -> dict[str, TrustedKey]:
 
 
 def read_local(named: str, default: Path = LOCAL) -> list[TrustedKey] | None:
-    """Read the owner's file: a key in base64 per line, then its origin (``offline`` unless said), then anything.
+    """Read the owner's file: per line a base64 key, its origin (default ``offline``), and a comment.
 
-    None where no file is named and the default one is not there. Raises SettingsError.
+    Returns None if no file is configured and the default one does not exist. Raises SettingsError.
     """
     path = Path(named) if named else default
     if not named and not path.exists():

@@ -1,4 +1,4 @@
-"""The part of the catalogue that is about the agent's own versions: all of it may be asked again, and needs root."""
+"""The verbs about the agent's own versions; all are idempotent and need root."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -11,24 +11,25 @@ class UpdatePhase(StrEnum):
 
     #: No version is on trial.
     NONE = "none"
-    #: A version was switched to, or is about to be, and has not proved itself.
+    #: A version was switched to, or is about to be, and is not confirmed yet.
     TRIAL = "trial"
-    #: It has talked to the control plane.
+    #: It has reached the control plane.
     CONFIRMED = "confirmed"
-    #: It did not come up, and the one before is back.
+    #: It did not come up, and the previous version was restored.
     RETURNED = "returned"
 
 
 @dataclass(frozen=True, kw_only=True)
 class LookUpdate:
-    """Ask how the versions stand."""
+    """Get the state of the versions."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class StageUpdate:
-    """Ask for a release to be installed beside the running one; nothing is switched.
+    """Install a release next to the running one, without switching.
 
-    ``path`` names the downloaded archive; ``threshold`` different keys of the ``signatures`` must hold once more.
+    ``path`` is the downloaded archive; the ``signatures`` are verified again and must come from ``threshold`` different
+    keys.
     """
 
     order_id: str
@@ -43,7 +44,7 @@ class StageUpdate:
 
 @dataclass(frozen=True, kw_only=True)
 class TryUpdate:
-    """Ask a staged version to try itself as the user that asks, with these words of the agent's own command line."""
+    """Run a staged version's self-test as the calling user, with these arguments of the agent's command line."""
 
     version: str
     words: list[str] = field(default_factory=list)
@@ -51,14 +52,14 @@ class TryUpdate:
 
 @dataclass(frozen=True, kw_only=True)
 class UpdateTried:
-    """The answer: empty where the version can run here, else why not."""
+    """The self-test's result: empty if the version can run here, else the reason."""
 
     problem: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
 class SwitchUpdate:
-    """Ask that the staged release with this SHA-256 is what starts next, on trial."""
+    """Make the staged release with this SHA-256 the one that starts next, on trial."""
 
     order_id: str
     claim: str
@@ -82,10 +83,10 @@ class EndUpdate:
 
 @dataclass(frozen=True, kw_only=True)
 class UpdateState:
-    """The answer: the update on trial, and what is installed.
+    """The update on trial, and what is installed.
 
     ``current`` names the version that starts next, ``target`` the one on trial; ``installed`` maps the SHA-256 of
-    releases to the versions that hold them. ``owner`` is a sentence where the agent may not change itself.
+    releases to the versions that hold them. ``owner`` is the reason if the agent may not change itself.
     """
 
     phase: UpdatePhase = UpdatePhase.NONE

@@ -1,8 +1,7 @@
-"""The typed catalogue of what may be asked of a machine: the only door between the agent's loops and this floor.
+"""The typed requests (verbs) to a machine: the only interface between the agent's loops and this layer.
 
-A verb is a record, its answer is a record; both can cross a socket. In process is one transport, a privileged helper's
-socket is another for those about jobs, so no verb carries a callable, an open file or anything else that only lives in
-one process.
+Verbs and their results are records. They are executed in process, or for jobs also over the privileged helper's socket,
+so no verb carries a callable, an open file or anything else that is local to one process.
 """
 
 from dataclasses import dataclass, field
@@ -36,12 +35,12 @@ class JobPhase(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class DescribeHost:
-    """Ask who this machine is."""
+    """Get the facts about this host."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HostFacts:
-    """Who this machine is; names as in the wire's Register."""
+    """Facts about this host; names as in the wire record Register."""
 
     hostname: str
     platform: str
@@ -59,7 +58,7 @@ class HostFacts:
 
 @dataclass(frozen=True, kw_only=True)
 class ReadMetrics:
-    """Ask for one reading of CPU, memory, disks and network."""
+    """Get one reading of CPU, memory, disks and network."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +72,7 @@ class MetricsReading:
 class ProxmoxAccess:
     """How to reach one Proxmox VE API: by ``ca_file``, by ``fingerprint``, or with neither by the system's CAs.
 
-    Where ``ca_file`` lies in the cluster file system of the node that answers, that node's own certificates count, too.
+    Where ``ca_file`` is in the cluster file system of the node that answers, that node's own certificates count, too.
     """
 
     url: str
@@ -89,7 +88,7 @@ class ProxmoxAccess:
 
 @dataclass(frozen=True, kw_only=True)
 class ReadProxmox:
-    """Ask for what has changed on the node that answers and its guests; in a cluster also for what is cluster-wide."""
+    """Get the changes on the responding node and its guests, and in a cluster also cluster-wide changes."""
 
     access: ProxmoxAccess
     #: Whether to report the cluster, and which other nodes, as the control plane has asked.
@@ -99,7 +98,7 @@ class ReadProxmox:
     acknowledged: int = 0
     #: Seconds after which the reading ends with what it has.
     seconds: float = 90.0
-    #: Whether to ask again what the API token may see, and for all that it could not.
+    #: Whether to check the API token's permissions again, and retry everything that was forbidden.
     doubts_rights: bool = False
 
 
@@ -118,7 +117,7 @@ class ProxmoxReading:
 
 @dataclass(frozen=True, kw_only=True)
 class VerifySignature:
-    """Ask whether an Ed25519 key (32 bytes) has made a signature (64 bytes) of a message."""
+    """Check whether an Ed25519 key (32 bytes) has made a signature (64 bytes) of a message."""
 
     public_key: bytes
     message: bytes
@@ -136,8 +135,8 @@ class SignatureCheck:
 class ScriptJob:
     """One run of one verified script on one target.
 
-    ``signatures`` are those that were found good; ``threshold`` different keys of them must hold once more just before
-    the script begins. A ``threshold`` of 0 says that nobody signs scripts here.
+    ``signatures`` are the valid ones; those of ``threshold`` different keys are verified again just before the script
+    starts. A ``threshold`` of 0 means that this machine requires no signatures.
     """
 
     kind: ClassVar[str] = "script"
@@ -153,9 +152,9 @@ class ScriptJob:
     script_id: str = ""
     signatures: list[KeySignature] = field(default_factory=list)
     threshold: int = 0
-    #: Under which claim the order was begun: kept with the job, so that an agent that lost its spool still holds it.
+    #: The order's claim, stored with the job so that an agent that lost its spool can recover it.
     claim: str = ""
-    #: What is done around the script; None is nothing, as for a dry run.
+    #: The steps around the script; None if there are none, as for a dry run.
     plan: Plan | None = None
     #: What kind of guest ``vmid`` is.
     guest: Literal["lxc", "qemu"] = "lxc"
@@ -170,7 +169,7 @@ class RebootJob:
     kind: ClassVar[str] = "reboot"
     job_id: str
     vmid: int | None
-    #: A sentence for those who are logged in.
+    #: A message for logged-in users.
     reason: str
     #: Seconds from its beginning within which the target must have started again.
     timeout_seconds: int
@@ -235,7 +234,7 @@ class StartJob:
 
     @property
     def job_id(self) -> str:
-        """Return the id of the job, as the other verbs about jobs have it."""
+        """Return the job's ID, like the other job verbs."""
         return self.job.job_id
 
 
@@ -248,7 +247,7 @@ class GetJob:
 
 @dataclass(frozen=True, kw_only=True)
 class CancelJob:
-    """End a job, its script with all its children."""
+    """Cancel a job, killing its script and all children."""
 
     job_id: str
 

@@ -30,8 +30,8 @@ from nanny_ops.protocol.guest import agent_lacks
 LONGEST_CONTENT, LONGEST_INPUT = 61_440, 65_536
 #: Bytes of a file that are written with one call; the content is sent as base64.
 WRITTEN = LONGEST_CONTENT // 4 * 3
-#: Bytes of a file that are read with one call, a multiple of three below the agent's own mebibyte, where a piece can be
-#: named (from 9.x on); 8.x gives the first 16 MiB at once.
+#: Bytes of a file read per call where offsets are supported (9.x and later): a multiple of three below the agent's
+#: limit of 1 MiB. 8.x returns the first 16 MiB at once.
 READ, LONGEST_FILE = 786_432, 16 * 1024 * 1024
 #: First and maximum seconds between two status requests.
 FIRST_PAUSE, LONGEST_PAUSE = 0.1, 2.0
@@ -57,9 +57,9 @@ class Ended:
 def await_ready(api: Api, guest: Guest, seconds: float, *, pace: Pace = PACE) -> None:
     """Wait until the guest agent responds, for at most ``seconds``.
 
-    Raises at once if waiting does not help: GuestAgentOff, GuestStopped, ProxmoxForbidden with all privileges that a
-    program in the machine will take (VM.Monitor on 8.x, VM.GuestAgent.Unrestricted on 9.x); after ``seconds``
-    GuestAgentSilent or ProxmoxUnreachable.
+    Raises at once if waiting does not help: GuestAgentOff, GuestStopped, ProxmoxForbidden with all privileges needed to
+    run a program in the VM (VM.Monitor on 8.x, VM.GuestAgent.Unrestricted on 9.x); after ``seconds`` GuestAgentSilent
+    or ProxmoxUnreachable.
     """
     until = pace.tick() + seconds
     while True:
@@ -80,9 +80,9 @@ def await_ready(api: Api, guest: Guest, seconds: float, *, pace: Pace = PACE) ->
 def run(api: Api, guest: Guest, argv: Sequence[str], *, seconds: float, stdin: str = "", pace: Pace = PACE) -> Ended:
     """Run a program for at most ``seconds`` and return its result.
 
-    ``argv`` is a list; ``stdin`` is ASCII. Raises ValidationFailed,
-    GuestProgramMissing, GuestProgramLost (its result is unknown), GuestProgramUnfinished with the ``pid``
-    (it goes on), the other GuestAgentErrors, GuestStopped, and what the client raises.
+    ``argv`` is a list; ``stdin`` is ASCII. Raises ValidationFailed, GuestProgramMissing, GuestProgramLost (its result
+    is unknown), GuestProgramUnfinished with the ``pid`` (it keeps running), the other GuestAgentErrors, GuestStopped,
+    and what the client raises.
     """
     if isinstance(argv, str) or not argv:
         raise ValidationFailed("argv must be a list with the program and its arguments.", field="argv")
@@ -103,7 +103,7 @@ def run(api: Api, guest: Guest, argv: Sequence[str], *, seconds: float, stdin: s
 def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = PACE) -> None:
     """Write a file, in pieces where it is large, and verify it there by its checksum.
 
-    The agent can only write a file anew, so every further piece is written beside it and appended by a program. Takes
+    The agent can only overwrite a file, so every further piece is written beside it and appended by a program. Needs
     ``cat``, ``rm`` and ``sha256sum`` in the guest. Raises GuestFileDamaged and as :func:`run`.
     """
     _absolute(path)
