@@ -1,8 +1,8 @@
-"""What the collection ``nanny.ops`` carries of this project, so that its role ``patch`` needs nothing else.
+"""The files that the collection ``nanny.ops`` bundles from this project, so that its role ``patch`` stands alone.
 
-``python -m release.carried --write`` lays it below the role: each patch script as it travels, and one file of data:
-which distribution a script is for, how a script is kept running in a target, and what a secret looks like. ``--check``
-compares.
+``python -m release.carried --write`` writes them into the role: each assembled patch script, and one data file with the
+distributions of each script, the code that supervises a script in a target, and the patterns of secrets. ``--check``
+compares them.
 """
 
 import json
@@ -21,7 +21,7 @@ FOLDER = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/patch/f
 
 
 def data() -> dict[str, Any]:
-    """Return the data as JSON has it."""
+    """Return the content of the JSON data file."""
     return {
         "served": {name: list(words) for name, words in SERVED.items()},
         "unserved": UNSERVED,
@@ -47,20 +47,20 @@ def data() -> dict[str, Any]:
 
 
 def files() -> dict[str, bytes]:
-    """Return what is carried, by its path below :data:`FOLDER`; for scripts with a suffix ansible-test has rules."""
+    """Return the bundled files by path below :data:`FOLDER`; no suffix, as ansible-test has rules for those."""
     carried = {f"scripts/{name.removesuffix('.sh')}": assembled(name) for name in scripts()}
     return carried | {"carried.json": json.dumps(data(), indent=2).encode() + b"\n"}
 
 
 def differing(folder: Path = FOLDER) -> list[str]:
-    """Return the paths of what is missing, otherwise, or too much in a folder."""
+    """Return the paths in a directory that are missing, different or extra."""
     wanted = files()
     there = {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
     return sorted(name for name in wanted.keys() | there.keys() if wanted.get(name) != there.get(name))
 
 
 def write(folder: Path = FOLDER) -> None:
-    """Make a folder hold what is carried and nothing else."""
+    """Write the bundled files to a directory and remove all others."""
     for name in differing(folder):
         (folder / name).unlink(missing_ok=True)
     for name, content in files().items():

@@ -10,15 +10,15 @@ from pathlib import Path
 from nanny_ops.lab.image import must
 from release.source import ROOT
 
-#: Below the repository, below a wheelhouse and below what is installed.
+#: Its path relative to the repository, a wheelhouse or an installation.
 PLACE = Path("ansible/collections/ansible_collections/nanny/ops")
-#: What is in it by names and digests, and what names and locks that file in turn.
+#: The list of its files with their digests, and the manifest with that list's digest.
 FILES, MANIFEST = "FILES.json", "MANIFEST.json"
 _BUILD_DEADLINE = 120.0
 
 
 def lay_out(target: Path, source: Path = ROOT / PLACE) -> None:
-    """Write what the built collection holds into a directory, the same from the same source. Raises MachineError."""
+    """Write the built collection's content to a directory, reproducibly. Raises MachineError."""
     galaxy = Path(sys.executable).with_name("ansible-galaxy")
     with tempfile.TemporaryDirectory(prefix="nanny-collection-") as scratch:
         clean = ["env", f"--chdir={source}", f"ANSIBLE_HOME={scratch}/home", "LC_ALL=C.UTF-8"]

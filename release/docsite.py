@@ -1,8 +1,7 @@
-"""Pages about the collection, as Ansible's own are made: ``python -m release.docsite``; a warning is a failure.
+"""Build the collection's documentation with Ansible's tools: ``python -m release.docsite``; warnings are errors.
 
-Its programs are those of ``requirements/docsite.txt``, which ``./run docsite`` installs. The pages of Ansible's own
-documentation that are pointed to stand in :data:`ELSEWHERE`, so that nothing is fetched and a name that neither has is
-found.
+The tools are in ``requirements/docsite.txt``, which ``./run docsite`` installs. Link targets in Ansible's own
+documentation are listed in :data:`ELSEWHERE`, so that nothing is fetched and broken references are detected.
 """
 
 import argparse
@@ -39,7 +38,7 @@ ELSEWHERE = {
 
 
 def build(scratch: Path, target: Path) -> Path:
-    """Write the pages into the directory ``target``, which is made again, and return it. Raises MachineError."""
+    """Write the pages into the directory ``target``, which is recreated, and return it. Raises MachineError."""
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir(parents=True, mode=0o755)
     title = f"--title={NAMESPACE}.{NAME}"
@@ -62,7 +61,7 @@ def build(scratch: Path, target: Path) -> Path:
 
 
 def objects(elsewhere: dict[str, str]) -> bytes:
-    """Return an inventory as Sphinx reads it: where each name of other pages is."""
+    """Return a Sphinx inventory of the external link targets."""
     lines = [f"{name} std:{kind} -1 {page} {name}\n" for key, page in elsewhere.items() for kind, name in [key.split()]]
     head = "# Sphinx inventory version 2\n# Project: ansible\n# Version: \n# The rest is compressed using zlib.\n"
     return head.encode() + zlib.compress("".join(lines).encode())

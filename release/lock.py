@@ -1,6 +1,6 @@
-"""Lock files as uv writes them: which lines of one count for a version of Python.
+"""Select the requirements of uv's lock files that apply to a Python version.
 
-pip judges the conditions of lines by the Python that runs it, also where it fetches for another one.
+pip evaluates markers for the Python that runs it, even when it downloads for another one.
 """
 
 from collections.abc import Sequence
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from packaging.markers import Marker
 
-#: What conditions may ask for beside the version of Python: packages are made for nothing else.
+#: Marker values other than the Python version; packages are built only for these.
 ELSE = {"sys_platform": "linux", "platform_system": "Linux", "os_name": "posix", "implementation_name": "cpython"}
 
 
@@ -34,7 +34,7 @@ def pinned(block: str) -> str:
 
 
 def counts(block: str, python: str) -> bool:
-    """Return whether a requirement is one for a version of Python such as 3.11 on Linux."""
+    """Return whether a requirement applies to a version of Python such as 3.11 on Linux."""
     requested = condition(block)
     return not requested or Marker(requested).evaluate(
         {**ELSE, "python_version": python, "python_full_version": f"{python}.0"}
@@ -42,7 +42,7 @@ def counts(block: str, python: str) -> bool:
 
 
 def of_python(locks: Sequence[Path], python: str) -> str:
-    """Return the requirements of lock files that count for a version of Python, without their conditions."""
+    """Return the requirements of lock files that apply to a version of Python, without their conditions."""
     kept = (block for lock in locks for block in blocks(lock) if counts(block, python))
     return "".join(block.replace(f" ; {condition(block)}", "", 1) + "\n" for block in kept)
 

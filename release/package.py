@@ -1,8 +1,8 @@
 """The Debian package of the agent, made by dpkg-deb alone: ``python -m release.package``.
 
-One package fits every Debian whose Python is in ``PYTHONS``: it is a virtual environment of files that dpkg knows, with
-the compiled parts for each version side by side. So nothing is installed by pip on the machine, an upgrade of Debian
-takes the agent along, and ``dpkg --verify`` shows what was changed.
+One package fits every Debian whose Python is in ``PYTHONS``: it is a virtual environment of files that dpkg tracks,
+with the compiled parts for each version side by side. So pip installs nothing on the machine, the agent survives an
+upgrade of Debian, and ``dpkg --verify`` shows what was changed.
 """
 
 import argparse
@@ -26,7 +26,7 @@ from release.wheelhouse import CACHE, PACKAGING, wheels_of
 
 HOME = "opt/nanny-agent"
 SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
-#: Commands and the functions that they are.
+#: Commands and their entry points.
 COMMANDS = {"nanny-agent": "nanny_ops.cli.node", "nanny-agent-helper": "nanny_ops.helper.app"}
 #: Parts of the project that the agent never imports; what they import is not in the package.
 NOT_FOR_AGENTS = ("nanny_ops/control/", "nanny_ops/lab/", "nanny_ops/shipped_playbooks/")
@@ -49,7 +49,7 @@ if __name__ == "__main__":
 
 
 def debian_version(version: str) -> str:
-    """Return how dpkg writes a version, so that it sorts what comes before a release before it."""
+    """Return a version in dpkg's notation, in which pre-releases sort before the release."""
     return re.sub(r"\.?(a|b|rc|dev)([0-9]+)$", r"~\1\2", version)
 
 
@@ -125,7 +125,7 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _settle(tree: Path, epoch: int) -> None:
-    """Give everything the modes and the time that do not depend on who builds."""
+    """Set modes and timestamps that do not depend on the build environment."""
     for path in (tree, *tree.rglob("*")):
         if not path.is_symlink():
             path.chmod(0o755 if path.is_dir() or path.stat().st_mode & 0o100 else 0o644)

@@ -9,7 +9,7 @@ FOLDERS = ("systemd", "sysusers.d", "tmpfiles.d")
 
 @dataclass(frozen=True)
 class Product:
-    """One of the two: its name and its main program, what it needs, and where its files lie below ``packaging``."""
+    """A product: its name, main program, requirements, and its files below ``packaging``."""
 
     name: str
     #: Of the project's own wheel.
@@ -19,7 +19,7 @@ class Product:
     #: Folder of ``FOLDERS`` and single file -> its path below ``packaging``.
     folders: Mapping[str, str]
     files: Mapping[str, str]
-    #: Whether it carries the collection, whose roles the playbooks play that ship with it.
+    #: Whether it includes the collection, whose roles the bundled playbooks use.
     collection: bool = False
 
 
@@ -34,7 +34,7 @@ AGENT = Product(
         "agent.toml": "debian/agent.toml",
     },
 )
-#: With Ansible, by which it runs playbooks.
+#: Includes Ansible, to run playbooks.
 CONTROL_PLANE = Product(
     name="nanny-ops",
     extras="control,cli,ansible",

@@ -1,7 +1,7 @@
-"""Wheels of several versions of Python laid out in one directory, from which each version imports.
+"""Merge wheels for several Python versions into one directory, from which each version can import.
 
-Compiled parts carry the interpreter's name in theirs, so they lie side by side; all else must be the same. Debian does
-so with its own libraries in /usr/lib/python3/dist-packages.
+Compiled modules have the interpreter in their filenames, so they can coexist; all other files must be identical. Debian
+does the same in /usr/lib/python3/dist-packages.
 """
 
 import zipfile
@@ -11,9 +11,9 @@ from pathlib import Path
 from nanny_ops.errors import SettingsError
 from release.wheel import Wheel
 
-#: Who installed a distribution, for whoever asks its metadata (packaging.python.org, recording installed projects).
+#: The installer named in a distribution's metadata (packaging.python.org, recording installed projects).
 INSTALLER = "dpkg"
-#: Parts of a distribution's metadata that differ between its wheels, and that no importing needs.
+#: Parts of a distribution's metadata that differ between its wheels, and that imports do not need.
 _OF_THE_WHEEL = ("RECORD", "WHEEL")
 
 
@@ -29,7 +29,7 @@ def lay_out(wheels: Sequence[Wheel], tree: Path, wanted: Callable[[str], bool] =
 
 
 def demand_all(wheels: Sequence[Wheel], pythons: Sequence[str]) -> None:
-    """Refuse wheels of which one distribution is missing for one version of Python. Raises SettingsError."""
+    """Check that every distribution has a wheel for every Python version. Raises SettingsError."""
     for python in pythons:
         lacking = {wheel.name for wheel in wheels} - {wheel.name for wheel in wheels if wheel.fits(python)}
         if lacking:

@@ -1,4 +1,4 @@
-"""The project as it is packed: its version, the time that stands in packages, and its own wheel."""
+"""The project's source for packaging: its version, build timestamp and wheel."""
 
 import re
 import shutil
@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[1]
 #: What a wheel is made of.
 SOURCES = ("nanny_ops", "playbooks", "pyproject.toml", "README.md", "LICENSE")
 VERSION_FILE = "nanny_ops/__init__.py"
-#: Seconds of the epoch that stand in packages where neither the environment nor git knows better.
+#: Default build timestamp, if neither the environment nor git provides one.
 SOME_TIME = 1767225600
 _VERSION = re.compile(r'^__version__ = "([^"]+)"$', re.MULTILINE)
 #: Versions that mean the same to pip and, with a tilde, to dpkg.
@@ -33,14 +33,14 @@ def version_of(root: Path = ROOT) -> str:
 
 
 def demand_version(text: str) -> str:
-    """Return a version that can be given to a package, as it is. Raises SettingsError."""
+    """Check that a version is valid for a package, and return it. Raises SettingsError."""
     if not _SIMPLE.fullmatch(text):
         raise SettingsError(f"'{text}' is no version like 1.2.3, 1.2.3rc1 or 1.2.3.dev4.")
     return text
 
 
 def built_at(environ: Mapping[str, str], root: Path = ROOT) -> int:
-    """Return the seconds of the epoch that stand in a package, so that a rebuilt one is the same to the byte.
+    """Return the timestamp for a package in seconds since the epoch, so that builds are reproducible.
 
     SOURCE_DATE_EPOCH (reproducible-builds.org) comes first, then the last commit. Raises SettingsError.
     """

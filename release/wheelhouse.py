@@ -1,8 +1,8 @@
 """Files that install agent and control plane where there is no internet: ``python -m release.wheelhouse``.
 
-Each is a tar without compression, for wheels are compressed, of: ``wheels/``; ``requirements.txt``, which locks
-each by its SHA-256; ``pip.whl``, which installs them; ``install.sh`` with ``product.sh``; what a service needs
-(``systemd/``, ``sysusers.d/``, ``tmpfiles.d/``, settings); of the control plane ``ansible/``, a directory with the
+Each is an uncompressed tar, since wheels are already compressed, and contains: ``wheels/``; ``requirements.txt``, which
+locks each by its SHA-256; ``pip.whl``, which installs them; ``install.sh`` with ``product.sh``; what a service needs
+(``systemd/``, ``sysusers.d/``, ``tmpfiles.d/``, settings); for the control plane ``ansible/``, a directory with the
 built collection; and ``manifest.json``: ``format``, ``name``, ``version``, ``machine``, ``pythons`` and ``files``, the
 SHA-256 of every other file by its path.
 """
@@ -26,7 +26,7 @@ from release.product import AGENT, PRODUCTS, Product
 from release.source import ROOT, built_at, demand_version, own_wheel, version_of
 from release.wheel import MACHINES, PYTHONS, Wheel, architecture, fetch
 
-#: Raised when an older installer could not read the file.
+#: Increase this if an older installer could not read the file.
 FORMAT = 1
 MANIFEST = "manifest.json"
 CACHE = ROOT / ".cache/release"
@@ -73,7 +73,7 @@ def lay_out(wheels: Sequence[Wheel], tree: Path, product: Product = AGENT) -> No
 
 
 def requirements(wheels: Sequence[Wheel], product: Product = AGENT) -> str:
-    """Return what pip installs: each distribution once for a Python, with the hashes of the wheels that are carried."""
+    """Return what pip installs: each distribution once for a Python, with the hashes of the wheels included."""
     markers = conditions(locks_of(product))
     hashes: dict[str, list[str]] = {}
     for wheel in wheels:
@@ -94,7 +94,7 @@ def manifest(version: str, machine: str, tree: Path, product: Product = AGENT) -
 
 
 def pack(tree: Path, epoch: int, target: Path) -> Path:
-    """Write a directory's files as a tar that depends on nothing but them and ``epoch``, by one rename."""
+    """Write a directory's files atomically as a tar that depends only on them and ``epoch``."""
     growing = target.with_name(f".{target.name}.new")
     with tarfile.open(growing, "w", format=tarfile.GNU_FORMAT) as tar:
         for path in sorted(path for path in tree.rglob("*") if path.is_file()):

@@ -276,7 +276,7 @@ class JobResult:
     #: Boot markers of a rebooted target; see :mod:`nanny_ops.machine.boot_marker`.
     before: str = ""
     after: str = ""
-    #: What has become of each snapshot that was to be removed.
+    #: The result for each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None
 
@@ -289,26 +289,25 @@ class JobState:
     phase: JobPhase
     stdout_path: str = ""
     stderr_path: str = ""
-    #: Of a job that is lost, what its last supervisor had written down, if anything.
+    #: For a lost job, the partial result of its last supervisor, if any.
     result: JobResult | None = None
     claim: str = ""
-    #: What people should know while it runs, such as that its script has long printed nothing.
+    #: A remark for users while it runs, for example that its script has stalled.
     remark: str = ""
-    #: Of a running job, all steps so far; one that goes on has the outcome ``running``.
+    #: For a running job, all steps so far; the current one has the outcome ``running``.
     steps: list[Step] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
 class DescribeHelper:
-    """Ask the helper who it is, and by what it judges."""
+    """Get the helper's version, policy and keys."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HelperFacts:
-    """Who the helper is; ``problem`` is why it would start nothing now, empty where it would.
+    """Facts about the helper; ``problem`` is the reason if it would start no job now.
 
-    ``keys`` are the names of those whose signatures count, ``keys_from`` where they stand: ``file``, ``registration``
-    or ``nowhere``.
+    ``keys`` are the names of the trusted keys, ``keys_from`` their source: ``file``, ``registration`` or ``nowhere``.
     """
 
     version: str
@@ -321,14 +320,14 @@ class HelperFacts:
 
 @dataclass(frozen=True, kw_only=True)
 class LearnKeys:
-    """Hand over what the control plane told of its keys; one is taken only by the word of keys that count already."""
+    """Pass on the control plane's keys; a key is accepted only if already trusted keys endorse it."""
 
     keys: list[SigningKey]
 
 
 @dataclass(frozen=True, kw_only=True)
 class KeysLearned:
-    """The answer to :class:`LearnKeys`: the names of the keys that count now."""
+    """The result of :class:`LearnKeys`: the names of the keys now trusted."""
 
     keys: list[str]
 
@@ -353,12 +352,12 @@ class RunStep:
 
 @dataclass(frozen=True, kw_only=True)
 class DescribeTracing:
-    """Ask by which means the kernel can be traced here; nothing is traced."""
+    """Get the available means of tracing the kernel, without tracing anything."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TracingFacts:
-    """The tracers that are there, of ``bpftrace``, ``bcc`` and ``tracefs``.
+    """The available tracers among ``bpftrace``, ``bcc`` and ``tracefs``.
 
     ``kprobes`` is None where it cannot be seen, and ``problem`` then says why.
     """
@@ -369,11 +368,11 @@ class TracingFacts:
     problem: str = ""
 
 
-#: What is asked about jobs: all of it may be repeated, and all of it needs root.
+#: The job verbs; all are idempotent and need root.
 JobVerb = StartJob | GetJob | CancelJob | DeleteJob
-#: What a privileged helper does.
+#: The verbs that a privileged helper executes.
 HelperVerb = JobVerb | DescribeHelper | LearnKeys | RunStep | DescribeTracing
 HelperAnswer = JobState | HelperFacts | KeysLearned | StepResults | TracingFacts
-#: What is done in the process that asks, where there is no helper.
+#: The verbs that the calling process executes if there is no helper.
 Verb = DescribeHost | ReadMetrics | ReadProxmox | VerifySignature | JobVerb | RunStep | DescribeTracing
 Answer = HostFacts | MetricsReading | ProxmoxReading | SignatureCheck | JobState | StepResults | TracingFacts

@@ -1,4 +1,4 @@
-"""Where versions of the agent lie: ``PREFIX/versions/NAME`` is an environment, ``PREFIX/current`` the one that starts.
+"""Installed agent versions: ``PREFIX/versions/NAME`` is an environment, ``PREFIX/current`` the one that starts.
 
 The wheelhouse's installer makes the same layout.
 """
@@ -17,9 +17,9 @@ from nanny_ops.machine.atomic_file import sync_folder
 from nanny_ops.machine.run import Done, run
 
 VERSIONS, CURRENT = "versions", "current"
-#: Written last into a version that was installed by an update: whose archive it holds.
+#: The file that an update writes last into a new version; it identifies the archive.
 NOTE = "release.json"
-#: Seconds to ask who owns a file.
+#: Timeout in seconds for querying which package owns a file.
 DEADLINE = 20.0
 NO_VERSIONS = "This agent was not installed from a wheelhouse, so a second one has no place."
 Run = Callable[..., Done]
@@ -44,7 +44,10 @@ class Versions:
             raise MachineError(f"{self.prefix / CURRENT} names no version: {error.strerror}") from error
 
     def switch(self, name: str) -> None:
-        """Let another version start next, by one rename. Raises MachineError for one that is not there, OSError."""
+        """Make another version the one that starts next, by one rename.
+
+        Raises MachineError if it is missing, OSError.
+        """
         if not (self.home(name) / "bin").is_dir():
             raise MachineError(f"There is no version {name} to switch to.")
         new = self.prefix / f".{CURRENT}.new"
@@ -54,7 +57,7 @@ class Versions:
         sync_folder(self.prefix)
 
     def installed(self) -> dict[str, str]:
-        """Return for the SHA-256 of each release that an update has installed the version that holds it."""
+        """Map the SHA-256 of each release installed by an update to its version."""
         found = {}
         for note in sorted((self.prefix / VERSIONS).glob(f"*/{NOTE}")):
             found[str(read_json(note).get("sha256", ""))] = note.parent.name
@@ -68,14 +71,14 @@ class Versions:
 
 
 def found(python_prefix: str = sys.prefix) -> Versions | None:
-    """Return the versions that this very process was started from; None where it was installed otherwise."""
+    """Return the versions that this process was started from; None if it was installed another way."""
     home = Path(python_prefix).resolve()
     prefix = home.parent.parent
     return Versions(prefix) if home.parent.name == VERSIONS and (prefix / CURRENT).is_symlink() else None
 
 
 def running(python_prefix: str = sys.prefix) -> str:
-    """Return the name of the version that this process is."""
+    """Return the name of this process's version."""
     return Path(python_prefix).resolve().name
 
 
@@ -89,7 +92,7 @@ def replaced(python_prefix: str = sys.prefix) -> bool:
 
 
 def owner(python_prefix: str = sys.prefix, run: Run = run) -> str:
-    """Return why the agent may not change itself, with the command that may; empty where it may."""
+    """Return why the agent may not update itself, with the command to use instead; empty if it may."""
     file = Path(python_prefix).resolve() / "pyvenv.cfg"
     if _owns(run, ["dpkg", "-S", str(file)]):
         return "The package nanny-agent owns this installation: apt install --only-upgrade nanny-agent"
@@ -108,7 +111,7 @@ def read_json(path: Path) -> dict[str, Any]:
 
 
 def write(path: Path, content: str) -> None:
-    """Write a file that all may read, by one rename, and have it on disk. Raises OSError."""
+    """Write a world-readable file atomically and sync it. Raises OSError."""
     new = path.with_name(f".{path.name}.new")
     with new.open("w") as file:
         file.write(content)

@@ -1,4 +1,4 @@
-"""Short errands inside one virtual machine, wherever in the cluster it is by now."""
+"""Run short commands inside one VM, on whichever node it currently is."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 @dataclass
 class VmExec:
-    """One machine by its number; looked up once, and again when it has left the node where it was."""
+    """A VM by its ID; its node is looked up once, and again after a migration."""
 
     api: Api
     vmid: int
@@ -27,7 +27,7 @@ class VmExec:
         return self._there(lambda guest: guest_agent.run(self.api, guest, argv, seconds=seconds, pace=self.pace))
 
     def sh(self, text: str, *arguments: str, seconds: float = ERRAND) -> Ended:
-        """Run a POSIX sh text with its arguments. Raises as :meth:`run`."""
+        """Run a POSIX sh script with its arguments. Raises as :meth:`run`."""
         return self.run(["sh", "-c", text, "sh", *arguments], seconds=seconds)
 
     def write(self, path: str, content: bytes) -> None:
@@ -39,7 +39,7 @@ class VmExec:
         self._there(lambda guest: guest_agent.await_ready(self.api, guest, seconds, pace=self.pace))
 
     def guest(self) -> Guest:
-        """Return the machine and the node that it is on. Raises ProxmoxGone where nobody knows it."""
+        """Return the VM and its node. Raises ProxmoxGone if it is not found."""
         if self._guest is None:
             self._guest = self._find()
         return self._guest

@@ -1,15 +1,14 @@
 """What runs inside a virtual machine beside the container scripts, as POSIX sh for dash, ash and bash.
 
-A container's script says what it has to say to ``pct exec``. In a machine nobody listens: the script's supervisor
-writes files, and who wants to know reads them. Once a run has begun, it needs the guest agent no more.
+A container's script writes its output to ``pct exec``. A VM has no such channel: the script's supervisor writes files,
+which the client polls. Once started, a run does not depend on the guest agent.
 """
 
 from nanny_ops.machine.container_scripts import ALIVE
 
-#: Arguments: folder, SUPERVISE, seconds, command. Where systemd runs, the script becomes a unit of its own, so that it
-#: survives the restart of the guest agent that it may upgrade; a dollar is doubled for systemd, which would look for
-#: variables of its own. Options that an old systemd-run lacks are left out: --collect came with systemd 236, and RHEL 7
-#: has 219. Asked twice, it begins once.
+#: Arguments: folder, SUPERVISE, seconds, command. Under systemd the script runs in its own unit, so that it survives a
+#: restart of the guest agent, which it may upgrade; dollar signs are doubled to prevent expansion by systemd. Options
+#: that an old systemd-run lacks are left out: --collect came with systemd 236, and RHEL 7 has 219. Idempotent.
 BEGIN = """
 folder=$1 supervise=$2
 shift 2
@@ -33,8 +32,8 @@ setsid sh -c "$supervise" "$folder" "$@" </dev/null >/dev/null 2>&1 &
 #: Exit codes of LOOK.
 RUNNING, ENDED, GONE = 3, 4, 5
 
-#: Arguments: folder, bytes of stdout and of stderr that are known, most bytes to send of each. What is sent was
-#: written before the state was: after an end there is nothing more than that.
+#: Arguments: folder, bytes of stdout and stderr already read, maximum bytes to send of each. The state is read before
+#: the output, so no output follows once the run is reported as ended.
 LOOK = (
     ALIVE
     + f"""

@@ -4,12 +4,11 @@
 #   apk.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep]
 #          [--lock-timeout=SECONDS] [--repair] [--verbose]
 #
-# --security-only is refused: Alpine's indexes do not say which updates concern security. --conffiles=hold-back is refused:
-# apk does not report beforehand which new files it would lay beside an administrator's (*.apk-new). --dist-upgrade is
-# "upgrade --available": every package becomes the one that the repositories hold, also an older one. apk removes what
-# nothing needs any more in every upgrade, so --autoremove adds nothing; such removals are in the list. Which packages are
-# upgraded can be said by name only; that they came in the versions listed is looked at afterwards. A dry run keeps its
-# indexes in a folder of its own.
+# --security-only is refused: Alpine's indexes do not mark security updates. --conffiles=hold-back is refused: apk does
+# not report in advance which new files (*.apk-new) it would save next to modified ones. --dist-upgrade is "upgrade
+# --available": every package gets the repositories' version, even an older one. Every apk upgrade removes unneeded
+# packages, so --autoremove adds nothing; such removals are listed. Packages can only be selected by name; their
+# versions are checked afterwards. A dry run keeps its indexes in a temporary directory.
 self=apk.sh
 name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # with a colon, for holds of a fleet may name other systems' packages
 manager=apk program=apk
@@ -40,10 +39,10 @@ knows() { # option; older ones know fewer
 quiet='' missing='' fetched=false
 if knows --no-interactive; then quiet=--no-interactive; fi # an older one never asks without a terminal
 
-# --- what was cut short ------------------------------------------------------------------------------------------------
+# --- interrupted transactions ------------------------------------------------------------------------------------------
 
-# apk marks a package whose files (f), script (s) or extended attributes (x) did not arrive. Other letters are harmless: S is
-# the kind of a checksum.
+# apk marks a package whose files (f), script (s) or extended attributes (x) failed to install. Other letters are
+# harmless: S is the kind of a checksum.
 half_done() {
     awk -F : '$1 == "P" { name = $2 } $1 == "f" && $2 ~ /[fsx]/ { print name }' "$records/installed" 2>/dev/null | sort -u |
         tr '\n' ' ' | sed 's/ $//; s/^./half-installed packages: &/'
@@ -59,7 +58,7 @@ if [ -n "$broken" ]; then
     if [ -s "$work/scripts" ]; then note interrupted what "$(half_done)" repaired: false; fi
 fi
 
-# --- what there is -----------------------------------------------------------------------------------------------------
+# --- available updates -------------------------------------------------------------------------------------------------
 
 installed() {
     awk -F : '$1 == "P" { name = $2 } $1 == "V" { print name "\t" substr($0, 3) }' "$records/installed" | sort
@@ -74,7 +73,7 @@ none_answers() { # whether as many repositories are away as there are
 }
 apk_ update
 code=$?
-# "WARNING: updating and opening ADDRESS: why"; apk 2 lets OpenSSL say before what was wrong with a certificate.
+# "WARNING: updating and opening ADDRESS: why"; with apk 2, OpenSSL's certificate error comes before it.
 awk -v OFS='\t' "$awk_cause"'/:SSL routines:/ { ssl = $0; sub(/.*:SSL routines:[^:]*:/, "", ssl); sub(/:.*/, "", ssl); next }
     /^(WARNING|ERROR): / && match($0, /(https?|ftp|file):[^ ]*: |\/[^ ]*: /) {
         where = substr($0, RSTART, RLENGTH - 2); why = substr($0, RSTART + RLENGTH)
@@ -95,22 +94,22 @@ if [ "$code" -ne 0 ] || [ -s "$work/missed" ]; then
     if grep -h -E '(; |^OK: )0 distinct packages' "$said" "$said.errors" | grep -q . || none_answers; then
         fail 100 "no repository could be refreshed: $incomplete."
     fi
-    # Without this word apk 2.14 and newer do nothing at all as long as one repository is away.
+    # Without this option, apk 2.14 and newer do nothing while any repository is unreachable.
     if knows --force-missing-repositories; then missing=--force-missing-repositories; fi
 fi
 
-# Every package older than what is offered: "name-1.0-r0   < 1.1-r0".
+# Every package older than its available version: "name-1.0-r0   < 1.1-r0".
 apk_ version -l '<'
 awk -v OFS='\t' '$2 == "<" { name = $1; sub(/-[0-9][^-]*(-r[0-9]+)?$/, "", name)
     print name, substr($1, length(name) + 2), $3 }' "$said" | sort -u >"$work/available"
 
-# What the administrator holds at a version: names with a condition in the list of what is wanted.
+# Packages that the administrator has pinned: names with a version constraint in the world file.
 sed -n 's/^\([^!@=<>~]*\)\(@[^=<>~]*\)\{0,1\}[=<>~].*/\1/p' "$root/etc/apk/world" >"$work/locked" 2>/dev/null
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
 plan() { # words
-    # It counts packages that are broken already as errors of its own, after a plan that is whole.
+    # apk counts already broken packages as errors, even if the plan is complete.
     apk_ upgrade --simulate "$@" || grep -q '^[0-9][0-9]* errors\{0,1\};' "$said" || {
         cat "$said" "$said.errors" >&2
         fail 100 "apk cannot plan this upgrade$(describe_cause "$said.errors" "$said")."
@@ -128,7 +127,7 @@ caught() { # the first package of the plan that is to stay as it is
 by_name=false
 set --
 if $dist_upgrade; then set -- --available; fi
-# Plan anew by name, without those of $work/staying and without what cannot go without them.
+# Plan again by name, without the packages in $work/staying and those that depend on their upgrade.
 plan_others() {
     by_name=true
     awk -F '\t' -v only="$only_given" 'FILENAME == ARGV[1] { wanted[$1] = 1; next } FILENAME == ARGV[2] { out[$1] = 1; next }
@@ -166,9 +165,9 @@ package_errors() { # plan: the packages of it that apk has named in an error, an
             if (package in name) print name[package], why }' "$1" - | sort -u
 }
 
-# apk fetches each package when its turn has come, and goes on without one that it cannot have, also with what needs it.
-# So all are fetched before; what does not come is left with what needs it. They go into the administrator's cache where
-# there is one, for a system that runs from memory is made of it at its next start, and else into a folder of this run.
+# apk fetches each package just before installing it, and skips one that it cannot fetch while still installing its
+# dependents. So all are fetched first, and a missing one is left out with its dependents. They go into the system's
+# cache if there is one, since a diskless system is rebuilt from it at boot, and otherwise into a temporary directory.
 if ! $dry_run && [ -s "$work/planned" ]; then
     if [ ! -d "$root/etc/apk/cache" ]; then
         cp -p "$root"/var/cache/apk/APKINDEX.* "$work/cache" 2>/dev/null
@@ -183,7 +182,7 @@ if ! $dry_run && [ -s "$work/planned" ]; then
     fi
 fi
 
-# Where each comes from, and its size, as the indexes have them.
+# The repository and size of each package, from the indexes.
 if [ -s "$work/planned" ]; then
     # shellcheck disable=SC2046 # names hold no blanks
     apk_ policy $(cut -f 1 "$work/planned")
@@ -214,14 +213,14 @@ perform() {
     if $by_name; then set -- "$@" $(cat "$work/chosen"); fi
     apk_ upgrade "$@"
     result=$?
-    # Packages from a folder of this machine are not fetched before; apk goes on without one that it cannot have.
+    # Packages from a local directory are not fetched first; apk skips one that is unavailable.
     installed | cut -f 1,2 >"$work/there"
     package_errors "$work/plan" | while IFS="$tab" read -r name why; do
         new=$(awk -F '\t' -v name="$name" '$1 == name { print $3 }' "$work/plan")
         grep -q -x -F -e "$name$tab$new" "$work/there" || printf '%s\t%s\tfailed\n' "$name" "$why"
     done >"$work/refused"
     cat "$work/refused" >>"$work/unfetched"
-    # Its exit code counts errors: where each is one of these or of a package's script, all else was done.
+    # The exit code counts errors: if each is one of these or from a package script, everything else was done.
     explained=$(failed_scripts "$said" "$said.errors" | cat "$work/refused" - | grep -c .)
     if [ "$result" -le "$explained" ]; then result=0; fi
     return "$result"

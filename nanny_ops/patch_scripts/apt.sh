@@ -35,7 +35,7 @@ export DEBIAN_FRONTEND DEBIAN_PRIORITY APT_LISTCHANGES_FRONTEND NEEDRESTART_MODE
 
 # Seconds between two tries to get a lock for which apt-get does not wait by itself.
 pause=${NANNY_LOCK_PAUSE:-5}
-# Kernels and what belongs to them: no container needs them.
+# Kernels and related packages, which no container needs.
 kernels='^(linux-|pve-kernel-|proxmox-kernel-|proxmox-default-kernel|pve-firmware|intel-microcode|amd64-microcode)'
 
 options "$@"
@@ -51,7 +51,7 @@ work=$(mktemp -d /var/tmp/nanny-apt.XXXXXXXX 2>&1) || {
 chmod 755 "$work" # apt downloads as its own unprivileged user, who must get in
 mkdir -p "$work/lists/partial" "$work/cache/archives/partial" "$work/log" "$work/debs" ||
     fail 100 "/var/tmp is not writable."
-# By its full path, for busybox has a dpkg of its own, which its shell would prefer.
+# Use the full path: busybox has its own dpkg, which its shell would prefer.
 dpkg=$(command -v dpkg-query)
 dpkg=${dpkg%-query}
 eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferences/f status Dir::State::status/f \
@@ -62,7 +62,7 @@ database=$(dirname "${status:=/var/lib/dpkg/status}")
 system_lists=$lists
 ! $dry_run || lists=$work/lists
 
-# One word a line: "name" means every architecture, "=name" or "=name:arch" that one only.
+# One entry per line: "name" means every architecture, "=name" or "=name:arch" that one only.
 meant() {
     printf '%s\n' "$1" | sed "/^\$/d; s/:all\$//; /:/s/^/=/; s/:$native\$//"
 }
@@ -93,7 +93,7 @@ installed "$work/known" >"$work/before"
 write_preferences
 beside >"$work/beside-before"
 
-# Proxmox says of its products that only the full upgrade keeps them whole.
+# Proxmox supports only the full upgrade for its products.
 product=$(cut -f 1 "$work/before" | grep -x -E "$products" | head -n 1)
 if [ -n "$product" ] && ! $dist_upgrade; then
     echo "$product is installed: packages are upgraded as by 'apt-get full-upgrade', which may remove packages."
@@ -129,7 +129,7 @@ if [ ! -s "$work/plan" ]; then
     finish "$work/changed"
 fi
 
-# Naming a package would mark it as wanted by hand; give automatic ones their mark back.
+# Naming a package marks it as manually installed; restore the mark of automatic ones.
 apt-mark showauto | sort >"$work/auto-before"
 # If the script is stopped early, it still reports the changes so far.
 trap 'stopped=129' HUP

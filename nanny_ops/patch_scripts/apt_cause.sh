@@ -2,7 +2,7 @@
 # Find the cause of a failure in the output of apt-get or dpkg. It is near the line with "error": after it for dpkg, before
 # it for package scripts and hooks. The summary at the end of apt-get does not name it.
 
-# awk: a line without its address of the server, its credentials and its blanks.
+# awk: a line without the server's address, credentials and extra blanks.
 awk_words='function words(line) {
     gsub(/ *\[IP: [^]]*\]/, "", line); gsub(/:\/\/[^\/@ ]*@/, "://", line); gsub(/[ \t\r]+/, " ", line)
     sub(/^ /, "", line); sub(/[ .:]+$/, "", line)

@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Run apt-get with the configuration and preferences of this run, and wait for locks.
 
-# An excluded package is pinned to the version it has, so that nothing can pull it along either: with the highest
-# priority there is, and first, because an administrator may have pinned the same package to something newer. A barred
-# version is only no candidate: where another one is to be had, that is taken.
+# An excluded package is pinned to its installed version, so that no dependency can upgrade it either. The pin has the
+# highest priority and comes first, because an administrator may have pinned the package to a newer version. A barred
+# version is only removed as a candidate: another available version is used instead.
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
     awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }

@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# The indexes of the repositories: refreshed as apt-get does it, and without those that did not answer or were refused.
+# Refresh the repository indexes as apt-get does, leaving out repositories that are unreachable or refused.
 #
-# apt-get compares a repository with what it was at the last look, and refuses it when its Origin, Label or Codename has
-# changed until a person accepts that. A folder without the indexes of before knows nothing to compare with. So every folder
-# that is used here begins with links to the system's own; apt-get replaces a link, never what it leads to.
+# apt-get compares a repository with its previous index, and refuses a changed Origin, Label or Codename until a user
+# accepts it. An empty directory has nothing to compare with, so every directory used here starts with symlinks to the
+# system's indexes; apt-get replaces a symlink, never its target.
 
 link_indexes() { # from folder, to folder
     find "$1" -maxdepth 1 ! -type d ! -name lock -exec sh -c 'to=$1 && shift && ln -s "$@" "$to/"' sh "$2" {} + 2>/dev/null
@@ -19,16 +19,15 @@ refresh() { # false if apt-get was not content; what it said is in $work/update
     done
 }
 
-# Each configured repository: the address of its Release file's folder, and how the names of its indexes begin.
+# Each configured repository: the URL of its Release file's directory, and the filename prefix of its indexes.
 repositories() {
     apt --print-uris update 2>/dev/null | sed -n "s/^'\(.*\/\)\(In\)\{0,1\}Release' \(.*_\)\(In\)\{0,1\}Release .*/\1$tab\3/p" | sort -u
 }
 
-# The repositories that apt-get did not refresh: name with the reason in brackets, how the names of its indexes begin, and
-# "refused" where a person has to accept a change.
-# An error's line names the repository in one of three forms: "URI SUITE InRelease", "URI SUITE/COMPONENT ..." or the whole
-# address; without "dists" and with slashes for blanks they are alike. What is only a warning was read all the same. The lines
-# of those that did answer go to $work/alive.
+# The repositories that apt-get did not refresh: name with the reason in brackets, filename prefix of the indexes, and
+# "refused" if a user has to accept a change. An error line names the repository in one of three forms: "URI SUITE
+# InRelease", "URI SUITE/COMPONENT ..." or the full URL; without "dists" and with slashes for blanks they are equal. An
+# index with only a warning was still read. The lines of repositories that responded go to $work/alive.
 unrefreshed() {
     awk -F '\t' -v alive="$work/alive" "$awk_words"'
     function plain(text) { gsub(/:\/\/[^\/@ ]*@/, "://", text); gsub(/ /, "/", text); gsub(/\/dists\//, "/", text); return text }
@@ -95,7 +94,7 @@ unrefreshed() {
     }' "$work/repositories" "$work/update"
 }
 
-# Take the indexes of some repositories out of a folder of links. Where one name begins as another's, the longer counts.
+# Remove the indexes of some repositories from a directory of symlinks. The longest matching prefix wins.
 leave_out() { # lines of unrefreshed, folder
     find "$2" -maxdepth 1 ! -type d | sed 's|.*/||' >"$work/indexes"
     awk -F '\t' 'FILENAME == ARGV[1] { begins[$2] = 1; next } FILENAME == ARGV[2] { if ($2 != "") dead[$2] = 1; next }
@@ -104,8 +103,8 @@ leave_out() { # lines of unrefreshed, folder
     while read -r file; do rm -f "$2/$file"; done <"$work/left-out"
 }
 
-# Put the Release files of refused repositories back as they were. apt 2.2 and older replaces those that nobody signs all the
-# same, and would accept the change in its next run.
+# Restore the Release files of refused repositories. apt 2.2 and older replaces unsigned ones anyway, and would accept
+# the change in its next run.
 put_back() {
     awk -F '\t' '$3 == "refused" && $2 != "" { print $2 }' "$work/dead" | while read -r begins; do
         for file in "$work/releases/$begins"*Release; do
@@ -114,8 +113,8 @@ put_back() {
     done
 }
 
-# Refresh, and go on with the repositories that did answer, and with nothing older: an index from before names packages that
-# cannot be fetched any more. "partly" reports what is missing; "view_lost" that something is that was known before.
+# Refresh, and continue with only the repositories that responded: a stale index names packages that can no longer be
+# fetched. "partly" reports what is missing; "view_lost" means that a previously known repository is missing.
 read_indexes() {
     if $dry_run; then
         link_indexes "$system_lists" "$lists"
@@ -124,7 +123,7 @@ read_indexes() {
         find "$system_lists" -maxdepth 1 -name '*Release' -exec cp -p {} "$work/releases" \; 2>/dev/null
     fi
     if refresh; then code=0; fi
-    # A component that is misspelt in a source is only a warning to apt-get, though nothing of it is read.
+    # A misspelt component in a source is only a warning to apt-get, although nothing is read from it.
     sed -n 's/^W: \(Skipping acquire of configured file\)/\1/p' "$work/update" | sort -u | notes warning text
     if [ "$code" -eq 0 ] && ! grep -q -E '^(Err:|[EW]: Failed to fetch)' "$work/update"; then
         [ -n "$(find "$lists" -maxdepth 1 ! -type d ! -name lock | head -n 1)" ] ||

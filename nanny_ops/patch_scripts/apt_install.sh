@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Install the planned packages, so that one broken package does not prevent the upgrade of the others.
 
-# Packages whose file could not be had: name, version, why; from what apt-get said and the addresses of the plan.
+# Packages that could not be downloaded: name, version, reason; from apt-get's output and the plan's URLs.
 unfetched() {
     awk -F '\t' "$awk_words"'
     function base(path) { sub(/.*\//, "", path); return path }
@@ -18,21 +18,21 @@ unfetched() {
         if (base(address) in package) print package[base(address)] "\t" address ": " why
     }' "$work/addresses" "$work/errors" | sort -u
 }
-# The same of packages from a repository that nobody signs and that is allowed all the same: apt-get -y refuses the whole plan.
+# The same for packages from an unsigned but allowed repository, for which apt-get -y refuses the whole plan.
 unauthenticated() {
     grep -q 'There were unauthenticated packages' "$work/errors" || return 0
     apt --download-only "$@" >"$work/simulation" 2>/dev/null
     section 'The following packages cannot be authenticated' "$work/simulation" | awk -F '\t' 'FILENAME == ARGV[1] { new[$1] = $3; next }
         $1 in new { print $1 "\t" new[$1] "\tits repository is not signed" }' "$work/plan" -
 }
-# The same of packages that dpkg refused to unpack and left as they were.
+# The same for packages that dpkg refused to unpack and left unchanged.
 refused_archives() {
     sed -n 's/^dpkg: error processing archive \(.*\) (--unpack).*/\1/p' "$work/errors" | sed 's|.*/apt-dpkg-install-[^/]*/[0-9]*-||; s|.*/||; s/_.*//' |
         awk -F '\t' 'FILENAME == ARGV[1] { new[$1] = $3; next } $1 in new { print $1 "\t" new[$1] "\tdpkg could not unpack it\tfailed" }' "$work/plan" -
 }
 
-# Print what is written to a file as it comes, until $work/over is there. A pipe would do it with less, but a service that a
-# package starts may hold it open for ever, or die of it later.
+# Follow a file until $work/over exists. A pipe would be simpler, but a service started by a package may keep it open
+# forever, or die later when it is closed.
 follow() { # file
     shown=0
     while :; do
@@ -45,8 +45,8 @@ follow() { # file
         sleep 0.5
     done
 }
-# apt-get, once more where another program has taken a lock in between. All that it says is printed, and stands in
-# $work/errors in its order: a package's script may report its trouble on either output.
+# Run apt-get, and retry if another program took a lock in between. Both outputs are printed and also saved in order in
+# $work/errors: a package script may report errors on either.
 attempt() { # words for apt-get; its exit code is in "code"
     while :; do
         : >"$work/errors"
@@ -64,8 +64,8 @@ attempt() { # words for apt-get; its exit code is in "code"
     done
 }
 
-# Install the plan. A version that cannot be had, or not be unpacked, is barred, and the rest is planned anew. Afterwards
-# $work/barred holds such versions, and "trouble" why dpkg failed.
+# Install the plan. A version that cannot be downloaded or unpacked is barred, and the rest is planned again. Afterwards
+# $work/barred lists such versions, and "trouble" says why dpkg failed.
 carry_out() {
     round=0 trouble=''
     : >"$work/named"
@@ -87,7 +87,7 @@ carry_out() {
             [ -z "$(interrupted)" ] || return
             refused_archives >"$work/more"
         fi
-        # The plan ends its shell where there is none; what has changed until now must be reported all the same.
+        # Planning exits its shell on failure; the changes so far must still be reported.
         if [ ! -s "$work/more" ] || ! another_plan; then return; fi
         [ -s "$work/plan" ] || { code=0 && return; }
         echo "Continuing without: $(cut -f 1 "$work/more" | tr '\n' ' ')"
@@ -98,7 +98,7 @@ another_plan() { # without new removals: what is barred may be what would have k
     (view_lost=true && plan) >"$work/replanned" 2>&1
 }
 
-# What really changed, by dpkg's own account; where it came from is what the simulation said.
+# The actual changes according to dpkg, with their repositories from the simulation.
 tell_changes() {
     known >"$work/known"
     installed "$work/known" >"$work/after"
@@ -109,7 +109,7 @@ tell_changes() {
     ' "$work/planned" "$work/before" "$work/after" | sort >"$work/changed"
     beside | comm -13 "$work/beside-before" - | sed "s|^[^ ]* *$root||" | notes conffile path
 }
-# What was planned and is not done: barred versions with the reason, the others in "missed".
+# Planned changes that were not made: barred versions with the reason, the others in "missed".
 tell_missing() {
     awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 "\t" ($4 == "" ? "not_fetched" : $4) }
     ' "$work/before" "$work/barred" | notes left name old_version version why

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Plan an upgrade: all available upgrades, the requested ones, and what apt-get would do for them.
 
-# From apt-get's simulation: name, old version, new version, where from; separated by tabs. No new version is a removal.
+# From apt-get's simulation: name, old version, new version, repository; separated by tabs. No new version is a removal.
 simulated() {
     awk '$1 == "Inst" || $1 == "Remv" {
         line = $0; old = ""; rest = line
@@ -14,7 +14,7 @@ simulated() {
     }' "$1"
 }
 
-# A plan for people, one step a line.
+# A human-readable plan, one step per line.
 readable() {
     awk -F '\t' '{ print ($2 == "" ? "install " $1 " " $3 : $3 == "" ? "remove " $1 " " $2 : "upgrade " $1 " " $2 " -> " $3) ($4 == "" ? "" : " (" $4 ")") }'
 }
@@ -24,7 +24,7 @@ section() { # heading, what apt-get said
         on { gsub(/\([^)]*\)|\*/, ""); for (i = 1; i <= NF; i++) print $i }' "$2"
 }
 
-# Packages whose removal ends what the machine is for; Proxmox's products hang on one package each.
+# Packages that must not be removed: each Proxmox product depends on one package.
 products='proxmox-ve|pve-manager|proxmox-backup|proxmox-backup-server|proxmox-mailgateway|proxmox-mailgateway-container|proxmox-datacenter-manager'
 guarded() { # a simulation: those of them that it removes, and what Debian calls essential
     {
@@ -33,9 +33,8 @@ guarded() { # a simulation: those of them that it removes, and what Debian calls
     } | sort -u | join ', '
 }
 
-# Whether an update is for security, by the name of the suite that offers it: "true", "false" where the distribution's own
-# security suite is there and offers something else, and nothing where it is unknown: another vendor's repository, or a
-# system without a security suite.
+# Whether an update is a security update, by its suite's name: "true"; "false" if the distribution's security suite is
+# configured and does not offer it; empty if unknown, as for a third-party repository or without a security suite.
 awk_security='function security(from) {
     if (tolower(from) ~ /(^|, )debian-security:|[a-z0-9]-security( |,|$)/) return "true"
     return classified == "true" && from ~ /(^|, )(Debian|Ubuntu|Devuan|Raspbian)( Backports)?:/ ? "false" : ""
@@ -49,8 +48,8 @@ security_told() {
     fi
 }
 
-# A full upgrade would rather remove an excluded package than leave another one as it is, and heeds only holds. So it is
-# simulated with dpkg's records as they would be if that was held; "held" are the options for it.
+# A full upgrade prefers removing an excluded package to keeping another one back, and respects only holds. So it is
+# simulated with a dpkg status in which excluded packages are held; "held" has the options for that.
 hold_excluded() {
     held=''
     if ! $dist_upgrade || [ ! -s "$work/pinned" ]; then return; fi
@@ -61,13 +60,13 @@ hold_excluded() {
     held="-o=Dir::State::status=$work/status -o=Dir::Cache::pkgcache="
 }
 
-# Everything that can be upgraded, then only what was asked for, then what apt-get would do for that.
+# Find all available upgrades, select the requested ones, then simulate apt-get for those.
 plan() {
     write_preferences
     hold_excluded
     if $dist_upgrade; then set -- dist-upgrade; else set -- --with-new-pkgs upgrade; fi
     if grep -q -e '-$' "$work/solution"; then set -- upgrade; fi # with new packages it allows no removal at all
-    # What -y refuses is to be seen here, and left out below.
+    # Show here what -y would refuse; it is left out below.
     # shellcheck disable=SC2086 # options without blanks
     apt -s $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true "$@" >"$work/all" 2>"$work/errors" || {
         cat "$work/errors" >&2
@@ -82,7 +81,7 @@ plan() {
     choose
     : >"$work/plan"
     if [ -s "$work/chosen" ] || [ -s "$work/solution" ]; then
-        # With --auto-remove nothing goes but what is not needed any more.
+        # With --auto-remove, only packages that are no longer needed are removed.
         if $autoremove && ! $dist_upgrade; then simulate_words --no-remove; fi
         compose >"$work/command"
     elif $autoremove; then
@@ -101,8 +100,9 @@ plan() {
         "$work/pinned" "$work/plan")
     [ -z "$broken" ] || fail 100 "$broken is excluded, but these packages cannot be upgraded without it."
 }
-# What was asked for of what is possible. The same version once more is no upgrade: an index whose fields are not those of
-# the package makes apt-get install it in every run. A downgrade, as by a pin above 1000, is refused by apt-get -y as a whole.
+# Select the requested upgrades. A reinstall of the same version is not an upgrade: apt-get repeats it in every run if
+# the index's fields differ from the package's. A downgrade, as by a pin above 1000, makes apt-get -y refuse the whole
+# plan.
 choose() {
     section 'The following packages will be DOWNGRADED' "$work/all" >"$work/downgrades"
     awk -F '\t' -v only="$only_given" -v wanted_security="$security_only" -v classified="$has_security" "$awk_named$awk_security"'
@@ -115,9 +115,9 @@ choose() {
     ' "$work/only" "$work/unneeded" "$work/downgrades" "$work/possible" >"$work/chosen"
     sed 's/=.*//' "$work/chosen" >"$work/names"
 }
-# Whether the simulated removals are fine. Not while a repository is missing that was there before: what it has would be
-# removed for want of its new version. Of an essential package never; a Proxmox product ends the run, for its vendor knows
-# no upgrade but the full one.
+# Whether the simulated removals are acceptable. They are not while a previously known repository is missing, since its
+# packages would be removed for lack of their new versions, and never for an essential package. Removing a Proxmox
+# product aborts the run, since its vendor supports only the full upgrade.
 may_remove() {
     simulated "$work/simulation" | awk -F '\t' 'FILENAME == ARGV[1] { unneeded[$1] = 1; next } $3 == "" && !($1 in unneeded) { print $1 }
     ' "$work/unneeded" - >"$work/removals"
@@ -145,7 +145,7 @@ refuse() { # sentence
     changes <"$work/plan"
     exit 100
 }
-# The command for apt-get, one word a line. Where dependencies are broken it needs the solution as further arguments.
+# The apt-get command, one argument per line. Broken dependencies need their solution as further arguments.
 compose() { # --no-remove, or what the options say
     [ -s "$work/solution" ] || echo --only-upgrade
     if [ $# -gt 0 ]; then
@@ -166,8 +166,7 @@ simulate_words() { # a word for compose; else the command that is there
     cat "$work/simulation" "$work/errors" >&2
     fail "$refused" "apt-get cannot upgrade these packages without removing others$(describe_cause "$work/simulation" "$work/errors")."
 }
-# Add to each line of a plan whether it is for security and how many bytes it downloads; what apt-get would not fetch for
-# the same command is here already.
+# Add the security flag and download size to each line of a plan; what apt-get would not fetch is already cached.
 add_knowledge() {
     set --
     while read -r word; do set -- "$@" "$word"; done <"$work/command"
@@ -200,8 +199,8 @@ unpacked() {
             }'
 }
 
-# Packages of the plan that would ask about a configuration file: it was changed here and in the new version, not alike.
-# Deleted here and changed there asks as well, and so does a file that is new there and in the way here.
+# Packages of the plan that would prompt about a configuration file, because it was changed differently here and in the
+# new version. So would a file deleted here and changed there, and a new file that collides with a local one.
 asking() {
     dpkg-query -W -f='${binary:Package}\n${Conffiles}\n' | awk -v native="$native" '
         /^[^ ]/ { package = $1; sub(":" native "$", "", package) }
@@ -215,7 +214,7 @@ asking() {
 checksum() { # file
     md5sum <"$1" 2>/dev/null | cut -d ' ' -f 1
 }
-# Whether any configuration file of this package is not as it came.
+# Whether any configuration file of this package was modified.
 edited() {
     while IFS="$tab" read -r path old; do
         [ "$(checksum "$path")" = "$old" ] || return 0

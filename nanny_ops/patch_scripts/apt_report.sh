@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Report further details: packages that were not upgraded, required restarts, and the result of the run.
 
-# The names of what waits for its turn in a phased update: what would be upgraded if every machine's turn had come. Some
-# releases of apt say so themselves, others keep it back without a word or do not show it at all.
+# Packages deferred by a phased update: those that would be upgraded if phasing were complete. Some releases of apt
+# report them, others keep them back silently or do not show them.
 every_phase=APT::Get::Always-Include-Phased-Updates=true
 phased() {
     sed -n '/^The following upgrades have been deferred due to phasing:/,/^[^ ]/p' "$work/all" | grep '^ ' | tr -s ' ' '\n'
@@ -15,7 +15,7 @@ phased() {
     ' "$work/possible" -
 }
 
-# Notes of what could be upgraded, by the administrator's own preferences, and is not in the plan.
+# Print notes for packages that are upgradable under the administrator's preferences but not in the plan.
 tell_left() {
     command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase" 2>/dev/null </dev/null | awk -v native="$native" '
         match($0, / \[upgradable from: [^]]*\]$/) {
@@ -55,14 +55,14 @@ tell_left() {
     done <"$work/only"
 }
 
-# The kernel that the next start takes: the one that Proxmox VE has pinned, else the newest.
+# The kernel of the next boot: the one that Proxmox VE has pinned, else the newest.
 next_kernel() {
     for pin in "$root/etc/kernel/next-boot-pin" "$root/etc/kernel/proxmox-boot-pin"; do
         [ ! -s "$pin" ] || { head -n 1 "$pin" && return; }
     done
     find "$root/boot" -maxdepth 1 -name 'vmlinuz-[0-9]*' 2>/dev/null | sed 's/.*vmlinuz-//' | grep -v -E '\.(old|bak|dpkg-[a-z]+)$' | sort -V | tail -n 1
 }
-# What has to begin anew. Where other programs' memory cannot be looked at, "no" would be a guess.
+# What needs a restart. If other processes' memory maps cannot be read, "no" would be a guess.
 tell_restarts() {
     : >"$work/why"
     required=false

@@ -8,18 +8,18 @@ known() {
 installed() { # file with all that dpkg knows
     awk -F '\t' '$3 !~ /(not-installed|config-files)$/ { print $1 "\t" $2 }' "$1"
 }
-# Packages on which dpkg did not come to an end, one "name (state)" a line.
+# Packages that dpkg did not finish, one "name (state)" per line.
 half_done() { # file with all that dpkg knows
     awk -F '\t' '{ split($3, word, " ") }
         word[2] ~ /reinst/ || word[3] ~ /^(half-|unpacked|triggers-)/ { print $1 " (" word[3] ")" }' "$1"
 }
-# Files that were laid beside an administrator's own, with their checksums.
+# New configuration files saved next to modified ones, with their checksums.
 beside() {
     find "$root/etc" -xdev -type f \( -name '*.dpkg-dist' -o -name '*.dpkg-new' -o -name '*.ucf-dist' -o -name '*.ucf-new' \) \
         -exec md5sum {} + 2>/dev/null | sort
 }
 
-# What was cut short; nothing if all is well. Triggers that wait are no harm: the next run of dpkg sees to them.
+# Print interrupted work, if any. Pending triggers are harmless: the next dpkg run processes them.
 interrupted() {
     known >"$work/known"
     {
@@ -29,7 +29,7 @@ interrupted() {
     } | join ', '
 }
 
-# What packages lack, as "name: Depends: other but it is not installed"; nothing if apt-get is content.
+# Print unmet dependencies, if any, as "name: Depends: other but it is not installed".
 unmet() {
     ! apt -o=Debug::NoLocking=true check >"$work/check" 2>&1 || return 0
     causes "$work/check" | grep -E ': (Pre)?-?(Depends|Conflicts|Breaks): ' | head -n 10 | join '; '
@@ -42,8 +42,8 @@ settle() { # words for dpkg
     return "$settled"
 }
 
-# After a failure of our own: what is unpacked and lacks nothing is configured, so that one package's trouble does not leave
-# the others half done. The package whose own script has failed is not tried again.
+# After a failure in this run, configure unpacked packages whose dependencies are met, so that one broken package does
+# not leave the others half-installed. The package whose script failed is not retried.
 configure_rest() {
     known >"$work/known"
     set --
@@ -53,7 +53,7 @@ configure_rest() {
     known >"$work/known"
 }
 
-# What dpkg wants to be given once more, as after a loss of power while it unpacked.
+# Packages that dpkg needs reinstalled, as after a power loss during unpacking.
 reinstall() {
     known >"$work/known"
     awk -F '\t' '{ split($3, word, " ") } word[2] ~ /reinst/ || word[3] == "half-installed" { print $1 }' "$work/known" >"$work/again"
@@ -63,8 +63,8 @@ reinstall() {
     attempt install --reinstall --no-remove "$@"
 }
 
-# Dependencies that are not met are mended as apt-get --fix-broken install does it, which may remove packages. What that
-# would do is reported first, and in a dry run it is part of the plan.
+# Repair unmet dependencies as apt-get --fix-broken install does, which may remove packages. The repair is reported
+# first, and in a dry run it is part of the plan.
 mend_dependencies() { # what is unmet; false with the sentence in "broken", and "planned" false if there is no way
     if ! apt -s --fix-broken install >"$work/simulation" 2>"$work/errors"; then
         planned=false broken="$1. 'apt-get --fix-broken install' finds no solution$(describe_cause "$work/simulation" "$work/errors")."
@@ -91,8 +91,8 @@ mend_dependencies() { # what is unmet; false with the sentence in "broken", and 
     return 1
 }
 
-# What is broken from before is looked for, and dpkg's part of it mended where the order wants that. Ends the run where it
-# does not, for apt-get upgrades nothing then; a dry run goes on, and "mend" reports.
+# Check for earlier damage, and repair dpkg's state if the order has --repair. Otherwise exit, since apt-get would
+# upgrade nothing; a dry run continues, and "finish_repair" reports it.
 look_for_damage() {
     damage=$(interrupted)
     [ -n "$damage" ] || return 0
@@ -109,7 +109,7 @@ look_for_damage() {
     fail 6 "${lacking:+$lacking; }$sentence"
 }
 
-# The rest of it, which needs the indexes.
+# The rest of the repair, which needs the indexes.
 mend() {
     $dry_run || [ -z "$damage" ] || reinstall
     lacking=$(unmet)

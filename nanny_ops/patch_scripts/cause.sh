@@ -76,21 +76,21 @@ function bare(line) {
 }
 '
 
-# The cause that a manager has reported, in one line of three parts at most: lines that name one, else the first error, else
-# the first line that only says that there was one. Input: files, or stdin.
+# Print the cause that a package manager reported, in one line of at most three parts: lines that name a cause, else the
+# first error, else the first generic failure message. Input: files, or stdin.
 cause() {
     cat "$@" 2>/dev/null | awk "$awk_plain$awk_cause"'
         /^<\?xml/ { begun = 1 }
         { line = plain($0); low = tolower(line); sub(/^ +/, "", low) }
         line ~ /^ *$/ || low in seen { next }
         { seen[low] = 1 }
-        # A mirror that failed is no cause where the next one had the file; the file is reported again where none had it.
+        # A failed mirror is not a cause if the next one had the file; if none had it, the file is reported again.
         /^\[MIRROR\] / { file = $2; if (!(file in mirror)) mirror[file] = line; next }
         /^\[FAILED\] / { if ($2 in mirror) { file = $2; line = mirror[file]; low = tolower(line) } }
         line ~ /^(Error:|Failed to )/ { begun = 1 }
-        # What dnf leaves out for its dependencies stands in every plan; it is a cause only after an error.
+        # Packages that dnf skips for their dependencies appear in every plan; they are a cause only after an error.
         !begun && low ~ /nothing provides|conflicting requests|none of the providers|cannot install / { next }
-        # apk names a package, and below it what stands against it.
+        # apk names a package, and its conflicts on the following lines.
         /^ERROR: unable to select packages:/ { at = "unable to select packages:"; next }
         at != "" && /^  [^ ]/ { at = bare(line) ": "; next }
         at != "" && /^    [^ ]/ { line = at bare(line) }
@@ -126,8 +126,8 @@ circumstances() {
     done | sort -u
 }
 
-# The scripts of packages that failed while a manager went on: package, which one, how it ended and what it had said.
-# rpm names them itself, whoever drives it; pacman only says so after the package or the hook that it was at.
+# Package scripts that failed while the package manager continued: package, script, exit status and output. rpm names
+# them itself under any front end; pacman only reports a failure after the current package or hook.
 failed_scripts() { # files
     cat "$@" 2>/dev/null | awk -v OFS='\t' "$awk_plain"'
         function add(package, script, how) { if (!((package, script) in seen)) { seen[package, script] = 1; print package, script, how } }

@@ -114,7 +114,7 @@ tell_left() { # list of name, old version, new version, why
     notes left name old_version version why <"$1"
 }
 
-# What differs between two lists of installed packages (name, version; sorted), as name, old, new.
+# The difference between two lists of installed packages (name, version; sorted), as name, old, new.
 differences() {
     awk -F '\t' 'FILENAME == ARGV[1] { had[$0] = 1; next } { has[$0] = 1 }
         END {

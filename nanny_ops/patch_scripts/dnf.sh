@@ -4,10 +4,10 @@
 #   dnf.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #
-# --dist-upgrade is dnf's distro-sync: every package becomes the one that the repositories hold, also by removing others
-# and by going back to older versions. A dry run keeps its indexes, logs and history in a folder of its own. Exclusions
-# are options of one call; the administrator's version locks stay and are heeded. A configuration file that its package
-# does not mark as one to keep (noreplace) is replaced by rpm whatever is asked; the old one stays as *.rpmsave.
+# --dist-upgrade is dnf's distro-sync: every package gets the repositories' version, even if that needs removals or
+# downgrades. A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one
+# call; the administrator's version locks are kept and respected. rpm always replaces a configuration file that is not
+# marked noreplace, and saves the old one as *.rpmsave.
 self=dnf.sh
 name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
 manager=dnf program=dnf
@@ -31,7 +31,7 @@ fi
 lock_files="$root/var/lib/dnf/rpmdb_lock.pid $root/var/cache/dnf/metadata_lock.pid $root/run/dnf/rpmtransaction.lock"
 lock_files="$lock_files $root/var/lib/rpm/.rpm.lock $root/usr/lib/sysimage/rpm/.rpm.lock"
 
-# By the name of the program that "dnf" leads to; to ask it for its version would write logs.
+# Use the name of the program that "dnf" links to; asking it for its version would write logs.
 case $(readlink -f "$(command -v dnf)") in
     *dnf5) five=true ;;
     *) five=false ;;
@@ -48,7 +48,7 @@ dnf_() { # dnf with what every call has; the private folders of a dry run are in
 exclusions=''
 for name in $exclude; do exclusions="$exclusions --exclude=$name"; done
 
-# dnf's own indexes may be as old as it likes; what is asked of it here is always refreshed once.
+# dnf's cached indexes may be of any age, so they are always refreshed once.
 private=''
 if $dry_run; then
     mkdir -p "$work/state"
@@ -59,7 +59,7 @@ fi
 
 check_interrupted
 
-# --- what there is -----------------------------------------------------------------------------------------------------
+# --- available updates -------------------------------------------------------------------------------------------------
 
 dnf_ --refresh makecache
 code=$?
@@ -73,7 +73,7 @@ while read -r repository; do # what was said of each stands above the line that 
     printf '%s\t%s\n' "$repository" "$why"
 done <"$work/missed" >"$work/missed-why"
 if [ "$code" -ne 0 ]; then fail 100 "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."; fi
-# Asked without exclusions and locks, so that what they keep back can be named.
+# Query without exclusions and locks, so that the packages they hold back can be reported.
 format='%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\t%{repoid}\t%{downloadsize}'
 if $five; then format="$format\\n"; fi
 wanted=$exclusions exclusions=''
@@ -91,7 +91,7 @@ if [ -n "$incomplete" ]; then
     fi
 fi
 
-# Advisories: whether there are any at all, and which packages have one about security that is not installed yet.
+# Advisories: whether there are any, and which packages have an uninstalled security advisory.
 if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
 exclusions=''
 # shellcheck disable=SC2086 # two words
@@ -107,7 +107,7 @@ fi
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
-# The transaction that dnf would do for these words, as name, old, new, repository, security, size.
+# The transaction that dnf would run for these arguments, as name, old, new, repository, security, size.
 plan() { # file, words
     into=$1
     shift
@@ -121,7 +121,7 @@ plan() { # file, words
 
 unlocked_plan() {
     dnf_ --assumeno "$@" && return 0
-    # "Operation aborted", since nobody agreed: the table stands above it.
+    # "Operation aborted" is expected without a confirmation; the table comes before it.
     grep -q -E '^(Transaction Summary|Nothing to do)' "$said" || grep -q -i -E '(Operation aborted|Nothing to do)' "$said.errors"
 }
 
@@ -157,7 +157,7 @@ set --
 if $full; then
     cp "$work/all" "$work/plan"
 elif [ -s "$work/chosen" ]; then
-    # Named with their versions, so that what was listed is what is done.
+    # Name the versions, so that exactly the listed packages are installed.
     while IFS='	' read -r name version; do
         case $version in *:*) ;; *) version=0:$version ;; esac
         case $name in
@@ -187,7 +187,7 @@ leave
 
 upgrade() {
     result=0
-    # dnf5 does nothing at all where one of the names is excluded by now, unless an option skips those.
+    # dnf5 does nothing if one of the names is now excluded, unless an option skips those.
     if $five && [ $# -gt 0 ]; then set -- --skip-unavailable "$@"; fi
     if $full; then dnf_ $verb || result=$?; elif [ $# -gt 0 ]; then dnf_ upgrade "$@" || result=$?; fi
 }

@@ -4,12 +4,12 @@
 #   pacman.sh [--dry-run] [--exclude=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep|hold-back]
 #             [--lock-timeout=SECONDS] [--repair] [--verbose]
 #
-# Arch supports upgrades of the whole system only, so --only is refused: one new package beside old libraries may not even
-# start. --exclude is taken, as pacman takes --ignore, at the risk of who orders it: what depends on the newer version of
-# an excluded package is left out with it, but pacman does not know of all that breaks. The same goes for --conffiles=hold-back.
-# --security-only is refused, for Arch does not say which updates concern security. --dist-upgrade also goes back to older
-# versions where the repositories have only those. The databases are fetched into a folder of this call's own, and laid in
-# place only when the upgrade begins: a system whose databases are newer than its packages is half upgraded already.
+# Arch supports only full system upgrades, so --only is refused: a new package may not even start with old libraries.
+# --exclude is accepted like pacman's --ignore, at the user's risk: packages that depend on the newer version of an
+# excluded one are left out too, but pacman cannot detect all breakage. The same applies to --conffiles=hold-back.
+# --security-only is refused, since Arch does not mark security updates. --dist-upgrade also downgrades if the
+# repositories have only older versions. The databases are fetched into a temporary directory and installed only when
+# the upgrade starts: a system whose databases are newer than its packages is already partially upgraded.
 self=pacman.sh
 name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # with a colon, for holds of a fleet may name other systems' packages
 manager=pacman program=pacman
@@ -47,10 +47,10 @@ pacman_() {
     return "$result"
 }
 
-# --- what was cut short ------------------------------------------------------------------------------------------------
+# --- interrupted transactions ------------------------------------------------------------------------------------------
 
-# pacman has its lock open as long as it runs, and closes it a moment before it removes it; one that stays and that nobody has
-# open was left by one that died.
+# pacman keeps its lock file open while it runs, and closes it just before removing it; a lock file that remains and is
+# not open is stale.
 stale_lock() {
     [ -e "$lock_files" ] && [ -z "$(lock_holder)" ]
 }
@@ -86,7 +86,7 @@ for folder in "$database"/local/*/; do
     last=$name last_folder=$folder
 done
 
-# --- what there is -----------------------------------------------------------------------------------------------------
+# --- available updates -------------------------------------------------------------------------------------------------
 
 mkdir -p "$work/db/sync"
 ln -s "$database/local" "$work/db/local"
@@ -100,7 +100,7 @@ leave_out() { # file of repositories: settings in which these are not
 }
 : >"$work/missed-why"
 if ! fetch; then
-    # pacman stops at the first that does not answer, and then does nothing at all with the others: one after the other.
+    # pacman aborts at the first unreachable repository, so refresh them one at a time.
     cp "$said.errors" "$work/first-errors"
     pacman-conf --repo-list | sort -u >"$work/repositories"
     # shellcheck disable=SC2094 # nothing is written to the list of all
@@ -114,7 +114,7 @@ if ! fetch; then
     if [ "$(comm -23 "$work/repositories" "$work/missed" | grep -c .)" -eq 0 ]; then
         fail 100 "the package databases could not be refreshed$(describe_cause "$work/first-errors")."
     fi
-    # An old database may name packages that can no longer be fetched, and one of those would end the upgrade of all.
+    # An old database may name packages that can no longer be fetched, which would abort the whole upgrade.
     while read -r repository; do rm -f "$work/db/sync/$repository.db"; done <"$work/missed"
     leave_out "$work/missed"
 fi
@@ -143,7 +143,7 @@ print_plan() {
     pacman_ --dbpath "$work/db" --logfile /dev/null "$@" --print --print-format "%n${tab}%v${tab}%r${tab}%s"
 }
 
-# What cannot go without a package that is left out is left out with it, one after the other.
+# Repeatedly leave out the packages that depend on one that is left out.
 plan() {
     tries=0
     until print_plan; do

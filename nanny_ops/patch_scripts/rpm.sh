@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# What the scripts of dnf, yum and zypper share: everything that is asked of rpm itself. Taken in after the course of a run.
+# Code shared by the dnf, yum and zypper scripts: all calls of rpm itself. Included after course.sh.
 
 native=$(uname -m)
-# By its path: busybox has an rpm of its own, which its shell would prefer.
+# Use the full path: busybox has its own rpm, which its shell would prefer.
 rpm_program=$(printf '%s\n' "$PATH" | tr ':' '\n' | while read -r place; do
     if [ -x "$place/rpm" ]; then echo "$place/rpm" && break; fi
 done)
@@ -27,13 +27,13 @@ installed() {
     by_name <"$work/rpm-list" | sort
 }
 
-# Packages of which only one version may be there, and two are: the older ones, as rpm names them. A transaction that
-# was cut short between installing the new and erasing the old leaves them behind.
+# The older versions, in rpm's notation, of packages that are installed twice but allow only one version. They are left
+# by a transaction that was interrupted between installing the new version and erasing the old one.
 doubled() {
     rpm -qa --qf '%{INSTALLTIME}\t%{NAME}.%{ARCH}\t%{NAME}-%{VERSION}-%{RELEASE}.%{ARCH}\n' 2>/dev/null |
         grep -v -E '	(gpg-pubkey|kernel|installonlypkg)' | sort -t '	' -k 2,2 -k 1,1rn |
         awk -F '\t' '$2 == last { print $3 } { last = $2 }' >"$work/doubled"
-    # Kernels and their modules say by what they provide that they are installed beside each other.
+    # Kernels and their modules declare in their provides that several versions can be installed.
     [ -s "$work/doubled" ] || return 1
     while read -r package; do
         rpm -q --provides "$package" 2>/dev/null | grep -q -E '^(installonlypkg|multiversion)\(' || echo "$package"
@@ -47,14 +47,14 @@ half_done() {
     fi
 }
 
-# Find what was cut short; repair it where that is wanted, else end with 6.
+# Find an interrupted transaction; repair it with --repair, else exit with 6.
 check_interrupted() {
     if ! rpm -q --quiet rpm 2>"$work/rpm-errors" && [ -s "$work/rpm-errors" ]; then
         cut_short "the rpm database cannot be read: $(head -n 1 "$work/rpm-errors")" rpm --rebuilddb
     fi
     what=$(half_done)
     if [ -n "$what" ]; then
-        # The second half of what was cut short; rpm leaves alone what the newer version owns too.
+        # Finish the interrupted transaction; rpm keeps the files that the newer version also owns.
         # shellcheck disable=SC2046 # names hold no blanks
         cut_short "$what" rpm -e --nodeps $(cat "$work/doubled-wrong")
     fi
@@ -68,8 +68,8 @@ awk_bytes='function bytes(number, unit,    place) {
 }
 '
 
-# The transaction of dnf 4 and yum, a table that is folded where a name is long: section, name, architecture, version,
-# repository, bytes. The size ends a row; its unit is a word of its own, or missing.
+# Parse the transaction table of dnf 4 and yum, which wraps after long names: section, name, architecture, version,
+# repository, bytes. The size ends a row; its unit is a separate field or missing.
 rpm_table() {
     awk -v OFS='\t' "$awk_bytes"'/^[A-Z][A-Za-z ]*:$/ { section = $0; sub(/:$/, "", section); n = 0; next }
         /^(Transaction Summary|Total |Is this ok)/ { section = ""; n = 0 }
@@ -98,13 +98,13 @@ flagged() {
           print }' "$work/security" -
 }
 
-# The names from name-version-release.architecture, the last such word of a line, as lists of advisories have it.
+# Extract the name from the last name-version-release.architecture on each line of an advisory list.
 packages_in() {
     awk '{ for (i = NF; i > 0; i--) if ($i ~ /^[A-Za-z0-9_].*-[^-]+-[^-]+\.[a-z0-9_]+$/) {
         sub(/-[^-]*-[^-]*$/, "", $i); print $i; next } }' "$1" | sort -u
 }
 
-# From the rows of a transaction ($work/table) to a plan. Kernels come beside the old ones, which stay.
+# Convert a transaction's rows ($work/table) to a plan. New kernels are installed next to the old ones.
 planned() { # file
     awk -F '\t' -v OFS='\t' '$1 ~ /^(Upgrading|Updating|Installing|Downgrading)/ { print $2, $4, $3, $5, $6 }' "$work/table" |
         awk -F '\t' -v OFS='\t' -v native="$native" '{ sub(/^0:/, "", $2)
@@ -128,7 +128,7 @@ look_around() { # what is installed, and of that what comes beside its older ver
         grep -v ' ' | sort -u >"$work/installonly"
 }
 
-# What was asked for of all that can be upgraded, as name and version.
+# The requested ones among all available upgrades, as name and version.
 choose() {
     awk -F '\t' -v only="$only_given" -v security="$security_only" '
         FILENAME == ARGV[1] { wanted[$1] = 1; next }
@@ -138,8 +138,8 @@ choose() {
         { print $1 "\t" $3 }' "$work/only" "$1"
 }
 
-# Why a package is not in the plan, of a name: excluded by this call, changed by hand, locked by the administrator (patterns
-# in $work/locked), or not installable ($work/skipped, where the manager reports which).
+# Print why the named package is not in the plan: excluded by this call, changed by hand, locked by the administrator
+# (patterns in $work/locked), or not installable ($work/skipped, where the manager reports which).
 why_left() {
     bare=$1
     case $bare in *.i?86 | *."$native") bare=${bare%.*} ;; esac
@@ -154,9 +154,9 @@ why_left() {
     echo kept_back
 }
 
-# After a try that failed: whether single packages stood in its way that were not known to do so, so that the others can
-# go without them: what cannot be fetched or is signed by no trusted key ($work/unfetched), and what a script of its own
-# refuses. The names of this try are in $work/more, those of all in $work/without.
+# After a failed attempt, return whether newly found packages caused it, so that the others can be retried without them:
+# those that cannot be fetched or lack a trusted signature ($work/unfetched), and those whose own script refuses. The
+# names from this attempt are in $work/more, those from all attempts in $work/without.
 others_can_go() {
     if [ "$result" -eq 0 ] || [ -n "$stopped" ]; then return 1; fi
     cat "$said" "$said.errors" >"$work/try"
@@ -195,8 +195,9 @@ upgrade_others() { # words for upgrade, of dnf and yum, which leaves out what $e
     done
 }
 
-# Remove what stands in $work/removals, after an upgrade that ended with $result; what both said is put together. Words: the
-# call, to which the names are added. A manager would take along whatever needs one of them by now, so rpm is asked before.
+# Remove the packages in $work/removals after an upgrade that ended with $result, and join the outputs of both.
+# Arguments: the command, to which the names are appended. A package manager would also remove packages that now depend
+# on them, so rpm is queried first.
 remove_unneeded() {
     if [ "$result" -ne 0 ] || [ ! -s "$work/removals" ]; then return; fi
     # shellcheck disable=SC2046 # names hold no blanks

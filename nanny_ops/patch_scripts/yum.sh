@@ -4,11 +4,11 @@
 #   yum.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #
-# --dist-upgrade is yum's distribution-synchronization: every package becomes the one that the repositories hold, also by
-# going back. A dry run keeps its indexes, logs and history in a folder of its own. Exclusions are options of one call;
-# the administrator's version locks stay and are heeded. CentOS 7 never published advisories, so there --security-only is
-# refused. Sizes are as rounded as yum reports them. A configuration file that its package does not mark as one to
-# keep (noreplace) is replaced by rpm whatever is asked; the old one stays as *.rpmsave.
+# --dist-upgrade is yum's distribution-synchronization: every package gets the repositories' version, even an older one.
+# A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one call; the
+# administrator's version locks are kept and respected. CentOS 7 never published advisories, so --security-only is
+# refused there. Sizes are rounded as yum reports them. rpm always replaces a configuration file that is not marked
+# noreplace, and saves the old one as *.rpmsave.
 self=yum.sh
 name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
 manager=yum program=yum
@@ -43,7 +43,7 @@ yum_() { # yum with what every call has; the private folders of a dry run are in
     unlocked yum -y $private --setopt=exit_on_lock=1 '--setopt=*.skip_if_unavailable=1' --skip-broken $exclusions "$@"
 }
 
-# --- what was cut short ------------------------------------------------------------------------------------------------
+# --- interrupted transactions ------------------------------------------------------------------------------------------
 
 for journal in "$root"/var/lib/yum/transaction-all.*; do
     [ -e "$journal" ] || continue
@@ -57,10 +57,11 @@ for journal in "$root"/var/lib/yum/transaction-all.*; do
 done
 check_interrupted
 
-# --- what there is -----------------------------------------------------------------------------------------------------
+# --- available updates -------------------------------------------------------------------------------------------------
 
 $dry_run || yum_ -q clean expire-cache # then the next call looks for newer indexes
-# Asked without exclusions and locks, so that what they keep back can be named. Long rows are folded: three words each.
+# Query without exclusions and locks, so that the packages they hold back can be reported. Long rows are wrapped; each
+# has three fields.
 wanted=$exclusions exclusions=''
 yum_ --disableexcludes=all --disableplugin=versionlock list updates
 code=$?
@@ -82,7 +83,7 @@ if [ -n "$incomplete" ] && [ "$(yum_ -q repolist enabled; grep -c '^[^ ]' "$said
 fi
 
 look_around
-# The foreign architectures of a package are named; what is native or for all is not.
+# Only foreign architectures are added to a package's name, not the native one or noarch.
 awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
     { for (i = 1; i <= NF; i++) { word[++n] = $i
         if (n == 3) {
@@ -104,11 +105,11 @@ fi
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
-# The transaction that yum would do for these words, as name, old, new, repository, security, size.
+# The transaction that yum would run for these arguments, as name, old, new, repository, security, size.
 plan() { # file, words
     into=$1
     shift
-    # "Exiting on user command", since nobody agreed: the table stands above it.
+    # "Exiting on user command" is expected without a confirmation; the table comes before it.
     yum_ --assumeno "$@" || grep -q -E '^Transaction Summary' "$said" || {
         cat "$said" "$said.errors" >&2
         fail 100 "yum cannot plan this upgrade$(describe_cause "$said.errors" "$said")."
@@ -137,7 +138,7 @@ if $full; then
     cp "$work/all" "$work/plan"
 else
     choose "$work/all" >"$work/chosen"
-    # Named with their versions, so that what was listed is what is done.
+    # Name the versions, so that exactly the listed packages are installed.
     while IFS="$tab" read -r name version; do
         case $version in *:*) epoch=${version%%:*}: ;; *) epoch='' ;; esac
         case $name in

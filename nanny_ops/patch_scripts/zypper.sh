@@ -4,12 +4,12 @@
 #   zypper.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #             [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #
-# --dist-upgrade is "zypper dup". A rolling distribution (Tumbleweed, Slowroll, MicroOS) knows no other upgrade, so there it
-# is taken always, and --only is refused: dup takes no names. Exclusions are locks in a file of this call's own, beside the
-# administrator's, which stay and are heeded. A dry run keeps its indexes and logs in a folder of its own. zypper reports the
-# size of all packages together only; that of each is read from the indexes, where a program is here that unpacks them. A
-# configuration file that its package does not mark as one to keep (noreplace) is replaced by rpm whatever is asked; the
-# old one stays as *.rpmsave. A root that transactional-update manages is left alone.
+# --dist-upgrade is "zypper dup". Rolling distributions (Tumbleweed, Slowroll, MicroOS) support no other upgrade, so it
+# is always used there, and --only is refused: dup takes no names. Exclusions are locks in a temporary file, in addition
+# to the administrator's, which are kept and respected. A dry run keeps its indexes and logs in a temporary directory.
+# zypper reports only the total size; package sizes are read from the indexes if a program to decompress them is
+# installed. rpm always replaces a configuration file that is not marked noreplace, and saves the old one as *.rpmsave.
+# A root managed by transactional-update is not changed.
 self=zypper.sh
 name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
 manager=zypper program=zypper
@@ -35,7 +35,7 @@ if command -v transactional-update >/dev/null 2>&1 && [ "$(stat -f -c %T / 2>/de
     fail 3 "the root file system is managed by transactional-update; this script supports $family with a writable root."
 fi
 
-# A zypp.conf of our own: the administrator's, with locks in a file where exclusions can be added.
+# A copy of the system's zypp.conf that names a locks file to which exclusions can be added.
 settings=$root/etc/zypp/zypp.conf
 if [ ! -r "$settings" ]; then settings=$root/usr/etc/zypp/zypp.conf; fi
 {
@@ -65,8 +65,8 @@ zypper_() {
     informed "$?"
 }
 again=false renewed=false
-# From 100 on an exit code of zypper is no failure but information about a call that did its work. Only 104 (what was
-# named is not offered any more) and 105 (ended by a signal) say that it was not done.
+# zypper's exit codes from 100 on are informational. Only 104 (a named package is no longer available) and 105 (ended by
+# a signal) mean failure.
 informed() {
     case $1 in
         103) if ! $renewed; then again=true renewed=true; fi ;; # zypper has upgraded itself, and leaves the rest to its new version
@@ -85,7 +85,7 @@ informed() {
 
 check_interrupted
 
-# --- what there is -----------------------------------------------------------------------------------------------------
+# --- available updates -------------------------------------------------------------------------------------------------
 
 attribute() { # awk: the value of an attribute of the element in $0
     # shellcheck disable=SC2016 # awk's own
@@ -128,7 +128,7 @@ if [ "$code" -ne 0 ]; then
 fi
 
 if [ -n "$incomplete" ]; then
-    # zypper does nothing at all while one of its repositories has no index; in a copy of the list those are disabled.
+    # zypper does nothing while any repository lacks an index; disable those in a copy of the list.
     mkdir "$work/repos"
     for file in "$root"/etc/zypp/repos.d/*.repo; do
         awk 'FILENAME == ARGV[1] { missed[$0] = 1; next }
@@ -142,7 +142,7 @@ if [ -n "$incomplete" ]; then
     done
 fi
 
-# All for which something newer is offered, also what cannot be installed.
+# All packages with a newer version, including uninstallable ones.
 zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
 elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<update .*kind="package"/ {
     print full(attribute("arch")), attribute("edition-old"), attribute("edition") }' | sort -u >"$work/available"
@@ -156,7 +156,7 @@ if $security_only && ! $has_security; then
     fail 2 "--security-only: no repository of this system marks security updates."
 fi
 
-# The packages of security patches that are needed here: a patch conflicts with what is older than it wants.
+# The packages of needed security patches: a patch conflicts with the versions that it replaces.
 zypper_ --no-refresh list-patches --category security
 elements "$said" | awk "$(attribute)"'/^<update .*kind="patch"/ && attribute("category") == "security" { print attribute("name") }' |
     sort -u >"$work/patches"
@@ -191,7 +191,7 @@ plan() { # file, command, words
     summary >"$into"
 }
 
-# A repository's name may stand where its alias does; a package of one that reports nothing is unknown, not harmless.
+# A repository may appear by name or by alias; if it publishes no patches, its packages' status is unknown.
 marked() { # file
     awk -F '\t' -v OFS='\t' -v classified="$has_security" 'FILENAME == ARGV[1] { secure[$1] = 1; next }
         FILENAME == ARGV[2] { telling[$1] = 1; next }
@@ -227,7 +227,7 @@ add_sizes() {
 
 verb=update
 if $dist_upgrade || $rolling; then verb=dist-upgrade; fi
-# As zypp.conf has it by default, said again: a package does not change over to another vendor's by itself.
+# Repeat the default of zypp.conf explicitly: packages never change their vendor automatically.
 if [ "$verb" = dist-upgrade ]; then same_vendor=--no-allow-vendor-change; else same_vendor=; fi
 plan "$work/all" "$verb" ${same_vendor:+"$same_vendor"}
 

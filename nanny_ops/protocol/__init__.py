@@ -1,1 +1,1 @@
-"""What may be said between control plane, agents and operators: records and words, no I/O."""
+"""The messages between control plane, agents and operators: records and constants, no I/O."""

@@ -24,7 +24,7 @@ class Reported:
 
 @dataclass(frozen=True, kw_only=True)
 class ReportedPart:
-    """How well one part of an object is known; ``state`` as in :class:`nanny_ops.protocol.inventory.Fact`."""
+    """The data quality of one part of an object; ``state`` as in :class:`nanny_ops.protocol.inventory.Fact`."""
 
     section: str
     state: str
@@ -152,7 +152,7 @@ class TaskRow(Located):
 
 @dataclass(frozen=True, kw_only=True)
 class ClusterDetail(ClusterRow):
-    """A cluster with how well each part is known, and everything that its agents reported."""
+    """A cluster with the data quality of each part, and everything that its agents reported."""
 
     known: list[ReportedPart]
     reported: dict[str, Any]
@@ -160,7 +160,7 @@ class ClusterDetail(ClusterRow):
 
 @dataclass(frozen=True, kw_only=True)
 class NodeDetail(NodeRow):
-    """A node with how well each part is known, and everything that its agents reported."""
+    """A node with the data quality of each part, and everything that its agents reported."""
 
     known: list[ReportedPart]
     reported: dict[str, Any]
@@ -168,7 +168,7 @@ class NodeDetail(NodeRow):
 
 @dataclass(frozen=True, kw_only=True)
 class GuestDetail(GuestRow):
-    """A guest with how well each part is known, and everything that its agents reported."""
+    """A guest with the data quality of each part, and everything that its agents reported."""
 
     known: list[ReportedPart]
     reported: dict[str, Any]
@@ -176,14 +176,14 @@ class GuestDetail(GuestRow):
 
 @dataclass(frozen=True, kw_only=True)
 class StorageDetail(StorageRow):
-    """A storage with how well it is known."""
+    """A storage with its data quality."""
 
     known: list[ReportedPart]
 
 
 @dataclass(frozen=True, kw_only=True)
 class TaskDetail(TaskRow):
-    """A failed task with how well it is known."""
+    """A failed task with its data quality."""
 
     known: list[ReportedPart]
 

@@ -60,7 +60,7 @@ class GuestFilesystem:
 
 @dataclass(frozen=True, kw_only=True)
 class GuestAgent:
-    """What the guest agent inside a virtual machine says; without an answer only ``running`` and ``reason`` count."""
+    """Data from a VM's guest agent; if it does not respond, only ``running`` and ``reason`` are valid."""
 
     running: bool
     reason: Text = ""

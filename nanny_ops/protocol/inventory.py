@@ -1,11 +1,11 @@
 """Reports of agents about Proxmox VE: POST /api/proxmox/inventory.
 
 An agent sends one report per cycle. Large reports are split into independent ones. Objects that have not changed since
-the last acknowledged report are left out, so a missing object is not a removed one
-from it; ``guests`` does. Times are RFC 3339 texts where we make them and seconds since 1970 where Proxmox VE does.
+the last acknowledged report are left out, so a missing object does not mean a removed one; only ``guests`` shows
+removals. Times are RFC 3339 texts where we make them and seconds since 1970 where Proxmox VE does.
 
-In a cluster each agent reports its own node with its guests. Cluster-wide data is reported by a single agent,
-which the control plane names by ``reports_cluster`` in its answer: the cluster with the list of all guests, jobs, high
+In a cluster each agent reports its own node with its guests. Cluster-wide data is reported by a single agent, which the
+control plane names by ``reports_cluster`` in its answer: the cluster with the list of all guests, jobs, high
 availability, Ceph, and the nodes that have no agent (``speaks_for``) or are offline, with their guests. A node that the
 others report as offline may only be disconnected from them: reports of its own agent take precedence.
 """

@@ -7,7 +7,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.metrics import Amount, Percent, Text
 
-#: Protocol of an agent: version 1 of the API (``guide``), or that of NannyAgent.
+#: Protocol of an agent: version 1 of the API (the value ``guide``), or that of NannyAgent.
 Dialect = Literal["guide", "nannyagent"]
 GUIDE: Dialect = "guide"
 NANNYAGENT: Dialect = "nannyagent"

@@ -59,7 +59,7 @@ class OrderResult:
 
 @dataclass(frozen=True, kw_only=True)
 class OrderResultAnswer:
-    """The answer to a result; ``new`` is false where an earlier result stands."""
+    """The response to a result; ``new`` is false if an earlier result is kept."""
 
     success: bool
     new: bool
@@ -67,7 +67,7 @@ class OrderResultAnswer:
 
 @dataclass(frozen=True, kw_only=True)
 class Order:
-    """An order of any kind; ``spec`` is what was ordered and ``result`` what it came to, both as its kind has them."""
+    """An order of any kind; ``spec`` is the request and ``result`` the result, both in the form of its kind."""
 
     id: str
     kind: str

@@ -11,22 +11,22 @@ _APT_ONE = re.compile(r"Setting up \S+ \(")
 _AHEAD = re.compile(r"\s*[\[(]\s*(\d+)/(\d+)[\])]\s")
 _BEHIND = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Downgrading)\s*:.*\s(\d+)/(\d+)\s*$")
 SCRIPT, RUNNING = "script", "running"
-#: Lines that no more package can stand in.
+#: Characters of a line that are searched for a package count.
 LONGEST = 4096
 
 
 class Meter:
-    """Counts what is known to be done of what is known to be ahead."""
+    """Counts completed steps and packages against the expected ones."""
 
     def __init__(self, planned: list[str]) -> None:
-        """Take the names of the steps that are to be expected."""
+        """Store the names of the expected steps."""
         self._ahead = list(planned)
         self._done: set[str] = set()
         self.step = ""
         self.packages = self.all_packages = 0
 
     def take(self, step: Mapping[str, Any]) -> None:
-        """Note that a step has begun or ended."""
+        """Record that a step has started or ended."""
         name = step["name"]
         if name not in self._ahead:
             self._ahead.append(name)
@@ -53,14 +53,14 @@ class Meter:
 
     @property
     def words(self) -> str:
-        """Return what goes on: ``script, package 3 of 12``."""
+        """Describe the current activity: ``script, package 3 of 12``."""
         if self.all_packages and self.step in ("", SCRIPT):
             return f"{self.step or SCRIPT}, package {self.packages} of {self.all_packages}"
         return self.step
 
 
 def planned(order: Any) -> list[str]:
-    """Return the steps that are to be expected of a patch; one that only looks has none but its script."""
+    """Return the expected steps of a patch; a dry run has only its script."""
     if order.mode == "dry-run":
         return ["preflight", "protect", "start", "space", SCRIPT, "restore"] if order.start_stopped else [SCRIPT]
     hooks = [f"hook-{number + 1}" for number in range(len(order.hooks))]

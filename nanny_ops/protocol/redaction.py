@@ -8,10 +8,11 @@ import re
 from collections.abc import Iterable
 
 _BEHIND = rb"""(?:["']?\s{0,4}=\s{0,4}["']?|["']?\s{0,4}:\s{1,4}["']?|["']\s{0,4}:\s{0,4}["'])"""
-# Each alternative begins with a letter of its own: the search skips all places that begin otherwise.
+# Each alternative starts with a literal letter, so that the search skips all other positions.
 _NAMED = rb"(?:passwords?|passwd|passphrase|secrets?|tokens?(?<!pveapitoken)|api[_-]?keys?|access[_-]?keys?)"
-#: What a text with such a secret contains, whether to look at it in lower case, and the sign: of its groups the first
-#: stays, the second is the secret. Patterns that ignore case take four times as long as a copy in lower case.
+#: For each kind of secret: a substring that the text must contain, whether to match in lower case, and the pattern,
+#: whose first group is kept and whose second is the secret. Ignoring case takes four times as long as a lower-case
+#: copy.
 SIGNS = (
     (b"://", False, re.compile(rb"(://[^\s/:@]{0,255}:)([^\s/@]{1,255})(?=@)")),
     (
@@ -24,7 +25,7 @@ SIGNS = (
     (b"nop_", False, re.compile(rb"()(nop_(?<!\wnop_)[A-Za-z0-9_-]{16,512})")),
     (b"", True, re.compile(rb"(" + _NAMED + _BEHIND + rb""")([^\s"',;&]{1,512})""")),
 )
-#: Bytes of a line that has not ended which are looked at together with what follows.
+#: Bytes of an unfinished line that are searched together with the next chunk.
 LONGEST_LINE = 4096
 
 
@@ -49,7 +50,7 @@ def _hide(text: bytes, places: Iterable[tuple[int, int]]) -> bytes:
 
 
 def masked_end(text: bytes, size: int) -> bytes:
-    """Return the last ``size`` bytes, masked with the text before them in mind."""
+    """Return the last ``size`` bytes, masked with the preceding text as context."""
     return masked(text[-size - LONGEST_LINE :])[-size:]
 
 

@@ -1,4 +1,4 @@
-"""How measured values are written for people."""
+"""Format measured values for display."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -8,7 +8,7 @@ STEP = 1024
 
 
 def size(value: float | None) -> str:
-    """Write bytes with three digits: ``1.5 GiB``; None is nothing."""
+    """Format bytes with three digits: ``1.5 GiB``; empty for None."""
     if value is None:
         return ""
     number, unit = float(value), 0
@@ -19,17 +19,17 @@ def size(value: float | None) -> str:
 
 
 def percent(value: float | None) -> str:
-    """Write a part of one as percent; None is nothing."""
+    """Format a fraction as a percentage; empty for None."""
     return "" if value is None else f"{value * 100:.0f} %"
 
 
 def rate(value: float | None) -> str:
-    """Write bytes per second; None is nothing."""
+    """Format bytes per second; empty for None."""
     return "" if value is None else f"{size(value)}/s"
 
 
 def share(used: float | None, total: float | None) -> str:
-    """Write how much of something is used: ``1.5 GiB (75 %)``; without a total, the number alone."""
+    """Format usage: ``1.5 GiB (75 %)``; without a total, only the amount."""
     if used is None:
         return ""
     return f"{size(used)} ({percent(used / total)})" if total else size(used)
@@ -42,12 +42,12 @@ def release(version: str | None) -> str:
 
 
 def trouble(parts: Mapping[str, int] | None) -> str:
-    """Write how many parts are not known: ``2 forbidden``."""
+    """Format the number of unknown parts: ``2 forbidden``."""
     return ", ".join(f"{count} {state}" for state, count in sorted((parts or {}).items()))
 
 
 def measured(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a row with what its reading of usage says; of one whose status is unknown that is not what is now."""
+    """Return a row with its formatted usage; that is empty if it is stopped or its status is unknown."""
     used = row.get("usage") or {}
     unknown = row.get("status") == "unknown"
     usage = {} if unknown or row.get("status") == "stopped" else used

@@ -1,5 +1,5 @@
 ---
-# An image that runs playbooks and rulebooks with this collection; ./run collection makes the file that it takes in.
+# An image that runs playbooks and rulebooks with this collection; ./run collection builds the archive that it needs.
 version: 3
 images:
   base_image:

@@ -1,11 +1,11 @@
-# What is the agent's own in its wheelhouse; install.sh reads it.
+# The agent's settings for install.sh, which sources this file.
 # shellcheck shell=sh disable=SC2034,SC2154
 program=nanny-agent
 home_of_units=/opt/nanny-agent
 main_unit=nanny-agent.service
 settings=agent.toml
 stays="/etc/nanny-ops, /var/lib/nannyagent, /var/lib/nanny-agent-helper and the user nannyagent stay"
-# Program of this folder or of the installed ones -> its name for everybody.
+# Program in this directory or in the installation -> its system-wide name.
 commands="$home_of_units/bin/nanny-agent:/usr/local/bin/nanny-agent"
 
 stop_units() {

@@ -1,11 +1,11 @@
-# What is the control plane's own in its wheelhouse; install.sh reads it.
+# The control plane's settings for install.sh, which sources this file.
 # shellcheck shell=sh disable=SC2034,SC2154
 program=nanny-ops
 home_of_units=/opt/nanny-ops
 main_unit=nanny-ops.service
 settings=control.toml
 stays="/etc/nanny-ops, /var/lib/nanny-ops, /var/backups/nanny-ops and the user nanny-ops stay"
-# Program of this folder or of the installed ones -> its name for everybody.
+# Program in this directory or in the installation -> its system-wide name.
 commands="$home_of_units/bin/nanny-ops:/usr/local/bin/nanny-ops
 $here/nanny-ops-admin:/usr/local/sbin/nanny-ops-admin"
 

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Installs what product.sh names from the wheels beside it, without a network; the machine's own Python is not changed.
 #
-# PREFIX/versions/VERSION is a virtual environment, PREFIX/current names the one in use, PREFIX/bin is its bin.
-# What was in use before stays beside it, so that one can go back by a link; anything older goes.
+# PREFIX/versions/VERSION is a virtual environment, PREFIX/current links to the one in use, PREFIX/bin is its bin. The
+# previous version is kept, so that changing the link rolls back; older ones are removed.
 set -eu
 
 usage() { printf 'usage: %s [--prefix DIRECTORY] [--python PROGRAM] [--service [--anew] | --verify | --remove]\n' "$0"; }
@@ -45,7 +45,7 @@ if [ -n "$service" ]; then
     command -v systemd-sysusers >/dev/null || die "--service needs systemd"
 fi
 
-# A Python fits when there are wheels for it: compiled parts are made for one version.
+# A Python is suitable if there are wheels for it: compiled parts are built for one version.
 fits='
 import json, pathlib, platform, sys
 told = json.loads(pathlib.Path(sys.argv[1], "manifest.json").read_text())
@@ -77,7 +77,7 @@ print(told["version"])
 if [ -e "$prefix/bin/$program" ] && command -v dpkg-query >/dev/null && owner=$(dpkg-query -S "$prefix/bin/$program" 2>/dev/null); then
     die "$prefix belongs to the package ${owner%%:*}; upgrade it with apt-get instead"
 fi
-# An update by order and this must not meet.
+# Must not run at the same time as an ordered update.
 if [ -d "$prefix" ] && command -v flock >/dev/null; then
     exec 9>"$prefix/.lock"
     flock -n 9 || die "another version is being installed in $prefix"
@@ -117,7 +117,7 @@ version=$("$python" -I -c "$check" "$here")
 umask 022
 home=$prefix/versions/$version
 
-# Prints what is not as an installation left it: the version in use, its files by what the wheels say, units, commands.
+# Print what differs from a clean installation: the version in use, its files against the wheels, units, commands.
 as_installed='
 import base64, csv, hashlib, pathlib, sys
 home, here = map(pathlib.Path, sys.argv[1:])
@@ -171,7 +171,7 @@ if [ ! -e "$home/manifest.json" ]; then
         cp -R "$here/ansible" "$home/ansible"
         chmod -R u=rwX,go=rX "$home/ansible"
     fi
-    # Written last: a directory without it is half a version.
+    # Written last: a directory without it is incomplete.
     cp "$here/manifest.json" "$home/manifest.json"
 fi
 
@@ -184,7 +184,7 @@ rm -f "$prefix/.current.new" "$prefix/.bin.new"
 point "versions/$version" current
 point current/bin bin
 if [ "$before" != "versions/$version" ]; then
-    # Else the starter would go back to the version before the update that was on trial.
+    # Otherwise the starter would roll back to the version before the update on trial.
     if [ -e "$prefix/trial/to" ] && [ ! -e "$prefix/trial/confirmed" ] && [ ! -e "$prefix/trial/returned" ]; then
         say "Somebody installed version $version on the machine while this one was on trial." >"$prefix/trial/returned"
     fi
