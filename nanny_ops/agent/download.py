@@ -84,7 +84,7 @@ class Download:
     async def _go_on(self, url: str, target: Path, have: int, size: int) -> None:
         async with self._client.download(url, have) as (status, pieces):
             with target.open("ab") as file:
-                if status == 200:  # whoever answers does not know parts, and begins again
+                if status == 200:  # the server does not support ranges and starts over
                     have = file.truncate(0)
                 await self._take(file, pieces, have, size)
 

@@ -79,7 +79,7 @@ class JobOperation(ABC, Generic[R]):
         Raises Refused, Withdrawn, Deferred, Unreachable, MachineError.
         """
         state = await self._machine.do(GetJob(job_id=order.id))
-        if state.claim and not session.order.claim:  # begun from here before the spool was lost
+        if state.claim and not session.order.claim:  # started here before the spool was lost
             session.adopt(state.claim)
         if state.phase in {JobPhase.ABSENT, JobPhase.READY}:
             if state.phase is JobPhase.ABSENT:
@@ -87,7 +87,7 @@ class JobOperation(ABC, Generic[R]):
             self.check_policy(order)
             job = await self.prepare(order)
             await session.begin()
-            self.check_policy(order)  # asking may have taken minutes
+            self.check_policy(order)  # the request may have taken minutes
             state = await self._start(replace(self.amend(job, session.order), claim=session.order.claim))
         if order.state is not State.STARTED:
             session.started()

@@ -122,7 +122,7 @@ class InProcess:
     def _try(self, verb: Any) -> tuple[Any, Exception | None]:
         try:
             return self._perform(verb), None
-        except Exception as error:  # noqa: BLE001  not handled here: carried over to whoever awaits the answer
+        except Exception as error:  # noqa: BLE001  not handled here: passed to the caller that awaits the result
             return None, error
 
 

@@ -147,7 +147,7 @@ async def check_not_begun(order: Order, session: OrderSession, reason: str, *, m
     ``may_run`` means that it may still be running elsewhere. Raises Refused, Withdrawn, Deferred.
     """
     begun_here, begun_before = order.state is State.STARTED, order.record.get("status") == Status.RUNNING
-    if begun_before and not begun_here:  # by another machine of this name, which may be at it, or from a lost spool
+    if begun_before and not begun_here:  # by another machine with this identity, or before the spool was lost
         await session.begin()
     if begun_here or begun_before:
         raise Refused(Outcome.UNKNOWN, reason, may_run=may_run)

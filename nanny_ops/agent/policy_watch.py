@@ -53,7 +53,7 @@ class PolicyWatch:
         """
         try:
             path = policy.find(self._named)
-        except OSError:  # its folder was closed to the agent, which says nothing about the policy
+        except OSError:  # its directory is not accessible, which says nothing about the policy
             return False
         mark, changed = _look(path)
         if mark == self._mark or 0 <= self._clock() - changed < SETTLED:

@@ -97,7 +97,7 @@ class ReportSender:
         """Send a few spooled readings, oldest first, except deferred and recent ones."""
         try:
             await self._drain()
-        except SpoolError as error:  # what cannot be forgotten is sent once more; what cannot be read waits
+        except SpoolError as error:  # an undeletable reading is sent again; an unreadable one waits
             log.error("event=backlog_stuck reason=%r", error.message)
 
     async def _drain(self) -> None:
@@ -110,7 +110,7 @@ class ReportSender:
                 return
             oldest = found[0]
             if oldest.subject is None and self._is_young(oldest):
-                besides.add(NO_SUBJECT)  # the others are younger still
+                besides.add(NO_SUBJECT)  # the others are even newer
                 continue
             try:
                 await self._post(oldest, tries=1)
@@ -171,7 +171,7 @@ class ReportSender:
     def _forget(self, subjects: list[str]) -> None:
         try:
             self._spool.superseded(subjects)
-        except SpoolError as error:  # an older report may follow the newer one, until the next cycle mends that
+        except SpoolError as error:  # an older report may follow the newer one, until the next cycle corrects that
             log.error("event=readings_not_forgotten reason=%r", error.message)
 
     def _keep(self, readings: list[Reading]) -> None:

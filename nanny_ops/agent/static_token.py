@@ -191,7 +191,7 @@ class StaticToken:
         try:
             self._kept.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             atomic_file.replace(self._kept, msgspec.json.encode(fresh) + b"\n")
-        except OSError as error:  # the next start asks before it works
+        except OSError as error:  # the next start looks the token up first
             log.error("event=identity_not_kept path=%s reason=%r", self._kept, error.strerror)
 
 

@@ -66,7 +66,7 @@ class Catalogue:
                 log.info("event=release_staged operation=%s release=%s", verb.order_id, verb.release_id)
                 return perform_update(authorized, stage=partial(staging.stage, uid=self._uid))
             case SwitchUpdate():
-                if not self._is_on_trial(verb):  # what was begun is ended, whatever the hour
+                if not self._is_on_trial(verb):  # a started update is finished at any time
                     self._authorizer.permit_switch(verb)
                 log.info("event=release_switched operation=%s sha256=%s", verb.order_id, verb.sha256)
                 return perform_update(verb)

@@ -61,6 +61,6 @@ def _way(path: Path) -> Iterator[Path]:
 def _demand(path: Path, found: os.stat_result, *, folder: bool) -> None:
     if found.st_uid not in (0, os.geteuid()):
         raise SettingsError(f"{path} does not belong to root; run 'chown root {path}'.")
-    sticky = folder and found.st_mode & stat.S_ISVTX  # as /tmp: what lies in it can be replaced by its owner only
+    sticky = folder and found.st_mode & stat.S_ISVTX  # sticky, like /tmp: only an entry's owner can replace it
     if found.st_mode & 0o022 and not sticky and not stat.S_ISLNK(found.st_mode):  # a link's own mode means nothing
         raise SettingsError(f"{path} may be changed by others; run 'chmod go-w {path}'.")

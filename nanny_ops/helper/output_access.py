@@ -20,4 +20,4 @@ def _open_to(path: Path, mode: int, gid: int) -> None:
             os.chown(path, -1, gid, follow_symlinks=False)
             path.chmod(mode)
     except FileNotFoundError:
-        return  # forgotten meanwhile
+        return  # deleted meanwhile

@@ -83,7 +83,7 @@ class Server:
                 frame = self._reply(connection, peer)
                 connection.settimeout(self._patience)
                 connection.sendall(frame)
-        except OSError as error:  # whoever asked is gone; what was begun goes on
+        except OSError as error:  # the client is gone; started work continues
             log.info("event=peer_gone pid=%d uid=%d reason=%r", peer.pid, peer.uid, str(error))
         finally:
             with self._lock:

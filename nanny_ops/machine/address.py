@@ -68,7 +68,7 @@ def is_usable(text: str) -> bool:
         address = ipaddress.ip_address(text)
     except ValueError:
         return False
-    if "%" in text:  # a zone means nothing to another machine, and Python takes any words for one
+    if "%" in text:  # a zone means nothing to another machine, and Python accepts any text as one
         return False
     return not (address.is_loopback or address.is_link_local or address.is_unspecified)
 

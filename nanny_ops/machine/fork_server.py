@@ -92,7 +92,7 @@ def _attend(wire: socket.socket) -> int:
     os.environ.update(request["environ"])
 
     def settled(code: int) -> None:
-        with contextlib.suppress(OSError):  # who asked is gone; the job goes on
+        with contextlib.suppress(OSError):  # the client is gone; the job continues
             wire.sendall(str(code).encode())
         wire.close()
 

@@ -56,7 +56,7 @@ class Starter:
         try:
             # The check takes seconds; holding the lock meanwhile would cause users' orders to be refused.
             done = "" if self._has_to_wait(start) else self._start_alone(start)
-        except VerbRefused:  # an order is at work on it, perhaps the one that stopped it
+        except VerbRefused:  # an order is running on it, perhaps the one that stopped it
             return
         except ProxmoxGone:
             done = "it is not on this node any more"

@@ -97,7 +97,7 @@ def filesystems() -> list[dict[str, Any]]:
 def _filesystem(device: str, mountpoint: str, kind: str) -> dict[str, Any] | None:
     try:
         usage = psutil.disk_usage(mountpoint)
-    except OSError:  # unmounted meanwhile, or out of our reach
+    except OSError:  # unmounted meanwhile, or not accessible
         return None
     return {
         "device": device[:255],

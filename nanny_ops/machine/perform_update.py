@@ -50,7 +50,7 @@ def _change(verb: UpdateVerb, versions: Versions, stage: Callable[[StageUpdate, 
         case StageUpdate():
             stage(verb, versions)
         case SwitchUpdate():
-            with staging.alone(versions):  # else what is switched to might just make room for another release
+            with staging.alone(versions):  # or the new version might be pruned for another release
                 _switch(verb, versions)
         case ConfirmUpdate(order_id=order_id):
             state = trial.look(versions)
@@ -71,7 +71,7 @@ def _switch(verb: SwitchUpdate, versions: Versions) -> None:
         raise MachineError("The release to switch to is not installed.")
     state = trial.look(versions)
     if state.phase is UpdatePhase.TRIAL and (state.order_id, state.sha256) != (verb.order_id, verb.sha256):
-        raise MachineError("A version is on trial; another one has to wait.")  # else there were no way back
+        raise MachineError("A version is on trial; another one has to wait.")  # or a rollback would be impossible
     if state.phase is not UpdatePhase.TRIAL or state.order_id != verb.order_id:
         trial.equip(versions)
         trial.begin(versions, verb, name)

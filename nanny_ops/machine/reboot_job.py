@@ -135,7 +135,7 @@ class RebootRun:
             if not self._started.exists():
                 self.problem = f"{error.message} Nothing was begun."
                 return
-            note(time.time())  # a stop by anybody else from now on is meant
+            note(time.time())  # from now on, a stop by anybody else is intentional
             self.stopped = isinstance(error, GuestLeftStopped)
             self.problem = f"{plain(error.message[:500])} {LATER if self.stopped else RUNS_ON}"
         else:
@@ -157,7 +157,7 @@ class RebootRun:
     def _marker_or_none(self) -> str:
         try:
             return self._marker()
-        except MachineError:  # as long as it is down nothing can be said
+        except MachineError:  # unknown while it is down
             return ""
 
     def _judge(self, before: str, after: str) -> tuple[Outcome, str]:

@@ -193,7 +193,7 @@ class ScriptRun:
                     return Verdict(Outcome.UNKNOWN, f"{_STANDS_STILL[outcome]}, {_GOES_ON}", done)
             if outcome not in UNREACHABLE:
                 self.target.unstage(call)
-        except (OSError, MachineError) as error:  # what the script came to matters more than what it leaves behind
+        except (OSError, MachineError) as error:  # the script's result matters more than its cleanup
             self.log(error)
         return Verdict(outcome, reason, done)
 

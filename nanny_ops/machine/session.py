@@ -18,7 +18,7 @@ def living(text: str) -> int | None:
         return None
     leader = int(words[1])
     if _start(leader) not in (words[2], ""):
-        return None  # the number belongs to another process now; while a session lives its number is not given away
+        return None  # the ID was reused, which cannot happen while the session lives
     return leader if session_members(leader) else None
 
 

@@ -157,7 +157,7 @@ class Supervisor:
 
     def _call(self, job: ScriptJob, stack: ExitStack) -> Call:
         interpreter = parse_shebang(job.script)
-        assert interpreter is not None  # noqa: S101  it was looked at before
+        assert interpreter is not None  # noqa: S101  checked before
         return Call(
             job_id=job.job_id,
             script=self.directory / "script",

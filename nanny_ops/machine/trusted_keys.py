@@ -55,7 +55,7 @@ def usable(keys: Sequence[TrustedKey], policy: Policy) -> dict[str, TrustedKey]:
         for key in fit
         if key.key_id not in good and len(good.intersection(key.vouched_by)) >= policy.threshold
     }:
-        good |= more  # who vouched may be retired since; its word stands
+        good |= more  # an endorsement stays valid after its key is retired
     return {key.key_id: key for key in fit if key.key_id in good and not key.retired}
 
 

@@ -10,7 +10,7 @@
 # packages, so --autoremove adds nothing; such removals are listed. Packages can only be selected by name; their
 # versions are checked afterwards. A dry run keeps its indexes in a temporary directory.
 self=apk.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # with a colon, for holds of a fleet may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # allows a colon: fleet-wide holds may name other systems' packages
 manager=apk program=apk
 family='Alpine Linux and what else is like it'
 lock_words='unable to lock database|failed to lock'
@@ -33,7 +33,7 @@ apk_() {
     # shellcheck disable=SC2086 # words without blanks
     unlocked apk --no-progress $quiet $missing "$@"
 }
-knows() { # option; older ones know fewer
+knows() { # option; older versions have fewer
     apk "$1" --version >/dev/null 2>&1 </dev/null
 }
 quiet='' missing='' fetched=false
@@ -48,7 +48,7 @@ half_done() {
         tr '\n' ' ' | sed 's/ $//; s/^./half-installed packages: &/'
 }
 broken=$(half_done)
-mend() { # where only a script fails once more, its files are there, and it keeps nothing else from being upgraded
+mend() { # if only a script fails again, its files are installed and it blocks no other upgrade
     apk --no-progress fix && return
     ! awk -F : '$1 == "f" && $2 ~ /[fx]/ { print }' "$records/installed" | grep -q .
 }
@@ -66,7 +66,7 @@ installed() {
 installed >"$work/now"
 [ -s "$work/now" ] || fail 100 "$records/installed cannot be read."
 
-none_answers() { # whether as many repositories are away as there are
+none_answers() { # whether all repositories are unreachable
     known=$(cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null |
         sed 's/^[[:space:]]*#.*//' | grep -c -E '(https?|ftp|file):|(^|[[:space:]])/')
     [ "$known" -gt 0 ] && [ "$(grep -c . "$work/missed")" -ge "$known" ]
@@ -82,7 +82,7 @@ awk -v OFS='\t' "$awk_cause"'/:SSL routines:/ { ssl = $0; sub(/.*:SSL routines:[
         ssl = ""
         if (where ~ /^http/) why = meant(why)
         if (!(where in seen)) { seen[where] = 1; print where, why hint(tolower(why)) } }
-    function meant(why) { # apk 2 reports what a server answers as if it were a file
+    function meant(why) { # apk 2 reports HTTP errors as file errors
         if (why == "Permission denied") return why " (HTTP 401, 403 or 407)"
         if (why == "No such file or directory") return why " (HTTP 404)"
         if (why ~ /^temporary error/) return why " (name not resolved, or HTTP 502, 503 or 504)"
@@ -120,7 +120,7 @@ plan() { # words
         $1 == "Installing" { print $2, "", $3, $4; next }
         $1 != "Reinstalling" && $4 == "->" { print $2, $3, $5, $6 }' | sort -u >"$work/planned"
 }
-caught() { # the first package of the plan that is to stay as it is
+caught() { # the first package of the plan that must not change
     awk -F '\t' 'FILENAME == ARGV[1] { out[$1] = 1; next } $1 in out { print $1; exit }' "$work/staying" "$work/planned"
 }
 
@@ -159,7 +159,7 @@ plan "$@"
 cp "$work/exclude" "$work/staying"
 if $only_given || [ -s "$work/exclude" ]; then plan_others "$@"; fi
 
-package_errors() { # plan: the packages of it that apk has named in an error, and why
+package_errors() { # plan: its packages that apk named in an error, with the reason
     cat "$said.errors" "$said" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { if ($3 != "") name[$1 "-" $3] = $1; next }
         /^ERROR: / { package = $0; sub(/^ERROR: /, "", package); why = package; sub(/: .*/, "", package); sub(/^[^ ]*: /, "", why)
             if (package in name) print name[package], why }' "$1" - | sort -u

@@ -48,7 +48,7 @@ work=$(mktemp -d /var/tmp/nanny-apt.XXXXXXXX 2>&1) || {
     why=$work work=''
     fail 100 "no temporary directory could be created in /var/tmp: $why."
 }
-chmod 755 "$work" # apt downloads as its own unprivileged user, who must get in
+chmod 755 "$work" # apt downloads as its own unprivileged user, which needs access
 mkdir -p "$work/lists/partial" "$work/cache/archives/partial" "$work/log" "$work/debs" ||
     fail 100 "/var/tmp is not writable."
 # Use the full path: busybox has its own dpkg, which its shell would prefer.
@@ -75,9 +75,9 @@ meant "$only" >"$work/only"
 : >"$work/asking" # packages that would ask about a configuration file and are held back for it
 : >"$work/barred" # name, version, why: what could not be fetched or unpacked in this run; "failed" where it was dpkg
 : >"$work/planned" # every plan of this run
-: >"$work/errors"  # what apt-get said last
-: >"$work/settled" # and dpkg
-: >"$work/solution" # words for apt-get that mend unmet dependencies, in a dry run
+: >"$work/errors"  # last output of apt-get
+: >"$work/settled" # last output of dpkg
+: >"$work/solution" # arguments for apt-get that repair unmet dependencies, in a dry run
 
 # ---- The run ---------------------------------------------------------------------------------------------------------
 

@@ -10,7 +10,7 @@ awk_words='function words(line) {
 }
 '
 
-join() { # lines to one, with this between them
+join() { # join lines with this separator
     awk -v between="$1" 'NR > 1 { printf "%s", between } { printf "%s", $0 }'
 }
 

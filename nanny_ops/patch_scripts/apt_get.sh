@@ -37,7 +37,7 @@ write_configuration() {
 apt() {
     apt-get -q -y -c "$work/apt.conf" -o="DPkg::Lock::Timeout=$(patience)" "$@" </dev/null
 }
-locked() { # what apt-get said
+locked() { # output of apt-get
     grep -q -E 'Could not get lock|lock was locked by another process' "$1"
 }
 # Wait before one more try to get a lock; false once there is no time left.
@@ -49,7 +49,7 @@ wait_for_lock() {
 lock_holder() {
     holder "$database/lock-frontend" "$database/lock" "${archives}lock" "${lists%/}/lock"
 }
-give_up() { # what apt-get said
+give_up() { # output of apt-get
     who=$(lock_holder)
     [ -n "$who" ] || who=$(sed -n 's/.*held by process \([0-9]*\) (\([^)]*\)).*/\1 \2/p' "$1" | head -n 1)
     blocked "$who" "another package manager held the lock for more than $lock_timeout s."

@@ -9,7 +9,7 @@ link_indexes() { # from folder, to folder
     find "$1" -maxdepth 1 ! -type d ! -name lock -exec sh -c 'to=$1 && shift && ln -s "$@" "$to/"' sh "$2" {} + 2>/dev/null
 }
 
-refresh() { # false if apt-get was not content; what it said is in $work/update
+refresh() { # false if apt-get failed; its output is in $work/update
     while :; do
         apt update >"$work/update" 2>&1
         code=$?
@@ -36,13 +36,13 @@ unrefreshed() {
         for (i = 1; i <= count; i++) if (index(line, key[i]) && length(key[i]) > length(key[found])) found = i
         return found
     }
-    function unknown(line) { # one that is not in the list, by what the line calls it
+    function unknown(line) { # an unlisted repository, by its name in the line
         if (match(line, /\047[^\047]*\047/)) line = substr(line, RSTART + 1, RLENGTH - 2)
         else if (!match(line, /[a-z+]+:\/[^ ]*/)) return 0
         else line = line ~ /^Err/ ? substr(line, RSTART) : substr(line, RSTART, RLENGTH)
         sub(/[ \/](In)?Release.*/, "", line); sub(/\/dists\//, " ", line)
         line = words(line)
-        if (line ~ /^(store|copy|rred|gpgv|sqv|xz|gzip|bzip2|lzma|lz4|zstd):/) return 0 # a file on its way, named above
+        if (line ~ /^(store|copy|rred|gpgv|sqv|xz|gzip|bzip2|lzma|lz4|zstd):/) return 0 # a file in transfer, named above
         name[++count] = line; key[count] = plain(line)
         return count
     }
@@ -86,7 +86,7 @@ unrefreshed() {
             if (why[i] ~ /^401/ && name[i] ~ /enterprise\.proxmox\.com/) advice = ": it requires a subscription; without one use pve-no-subscription"
             print name[i] (why[i] == "" ? "" : " (" why[i] advice ")") "\t" begins[i] "\t" (weighs[i] == 9 ? "refused" : "")
         }
-        for (i = 1; i <= answers; i++) { # what is only refused did answer
+        for (i = 1; i <= answers; i++) { # a refused repository did respond
             gone = 0
             for (one in dead) if (weighs[one] != 9 && index(answer[i], key[one])) gone = 1
             if (!gone) print answer[i] >alive
@@ -133,7 +133,7 @@ read_indexes() {
     ! grep -q 'Problem executing scripts' "$work/update" || note warning text "a hook of apt-get update failed$(describe_cause "$work/update")"
     repositories >"$work/repositories"
     unrefreshed >"$work/dead"
-    if [ ! -s "$work/dead" ]; then # a hook has failed, and all indexes have come; or nothing was looked at
+    if [ ! -s "$work/dead" ]; then # a hook has failed, but all indexes were fetched; or none was tried
         ! grep -q 'Could not open lock' "$work/update" || fail 100 "apt-get has no permission to refresh its indexes$(describe_cause "$work/update")."
         grep -q 'Problem executing scripts' "$work/update" ||
             fail 100 "the package indexes could not be refreshed$(describe_cause "$work/update")."

@@ -47,7 +47,7 @@ follow() { # file
 }
 # Run apt-get, and retry if another program took a lock in between. Both outputs are printed and also saved in order in
 # $work/errors: a package script may report errors on either.
-attempt() { # words for apt-get; its exit code is in "code"
+attempt() { # arguments for apt-get; its exit code is in "code"
     while :; do
         : >"$work/errors"
         rm -f "$work/over"
@@ -93,7 +93,7 @@ carry_out() {
         echo "Continuing without: $(cut -f 1 "$work/more" | tr '\n' ' ')"
     done
 }
-another_plan() { # without new removals: what is barred may be what would have kept others
+another_plan() { # no new removals: a barred version may be what would have prevented them
     cat "$work/more" >>"$work/barred"
     (view_lost=true && plan) >"$work/replanned" 2>&1
 }

@@ -19,14 +19,14 @@ readable() {
     awk -F '\t' '{ print ($2 == "" ? "install " $1 " " $3 : $3 == "" ? "remove " $1 " " $2 : "upgrade " $1 " " $2 " -> " $3) ($4 == "" ? "" : " (" $4 ")") }'
 }
 # The names below one of apt-get's headings.
-section() { # heading, what apt-get said
+section() { # heading, output of apt-get
     awk -v heading="$1" 'index($0, heading) { on = 1; next } /^This should NOT/ { next } /^[^ ]/ { on = 0 }
         on { gsub(/\([^)]*\)|\*/, ""); for (i = 1; i <= NF; i++) print $i }' "$2"
 }
 
 # Packages that must not be removed: each Proxmox product depends on one package.
 products='proxmox-ve|pve-manager|proxmox-backup|proxmox-backup-server|proxmox-mailgateway|proxmox-mailgateway-container|proxmox-datacenter-manager'
-guarded() { # a simulation: those of them that it removes, and what Debian calls essential
+guarded() { # a simulation: print the guarded and essential packages that it removes
     {
         simulated "$1" | awk -F '\t' '$3 == "" { print $1 }' | grep -x -E "$products"
         section 'The following essential packages will be removed' "$1"
@@ -74,7 +74,7 @@ plan() {
     }
     simulated "$work/all" >"$work/possible"
     : >"$work/unneeded"
-    if $autoremove; then # whoever names a package to upgrade it needs it
+    if $autoremove; then # a package named for an upgrade counts as needed
         apt -s autoremove >"$work/simulation" 2>/dev/null
         simulated "$work/simulation" >"$work/unneeded"
     fi
@@ -158,7 +158,7 @@ compose() { # --no-remove, or what the options say
     echo install
     cat "$work/chosen" "$work/solution"
 }
-simulate_words() { # a word for compose; else the command that is there
+simulate_words() { # an argument for compose; without it, the existing command
     if [ $# -gt 0 ]; then compose "$1" >"$work/command"; fi
     set --
     while read -r word; do set -- "$@" "$word"; done <"$work/command"

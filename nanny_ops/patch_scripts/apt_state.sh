@@ -5,11 +5,11 @@
 known() {
     dpkg-query -W -f='${binary:Package}\t${Version}\t${Status}\n' | sed "s/^\([^$tab]*\):$native$tab/\1$tab/"
 }
-installed() { # file with all that dpkg knows
+installed() { # file with the dpkg status
     awk -F '\t' '$3 !~ /(not-installed|config-files)$/ { print $1 "\t" $2 }' "$1"
 }
 # Packages that dpkg did not finish, one "name (state)" per line.
-half_done() { # file with all that dpkg knows
+half_done() { # file with the dpkg status
     awk -F '\t' '{ split($3, word, " ") }
         word[2] ~ /reinst/ || word[3] ~ /^(half-|unpacked|triggers-)/ { print $1 " (" word[3] ")" }' "$1"
 }
@@ -35,7 +35,7 @@ unmet() {
     causes "$work/check" | grep -E ': (Pre)?-?(Depends|Conflicts|Breaks): ' | head -n 10 | join '; '
 }
 
-settle() { # words for dpkg
+settle() { # arguments for dpkg
     "$dpkg" --force-confdef --force-confold "$@" </dev/null 2>"$work/settled"
     settled=$?
     cat "$work/settled" >&2
@@ -65,7 +65,7 @@ reinstall() {
 
 # Repair unmet dependencies as apt-get --fix-broken install does, which may remove packages. The repair is reported
 # first, and in a dry run it is part of the plan.
-mend_dependencies() { # what is unmet; false with the sentence in "broken", and "planned" false if there is no way
+mend_dependencies() { # unmet dependencies; on failure sets "broken" to the message, and "planned" to false if unsolvable
     if ! apt -s --fix-broken install >"$work/simulation" 2>"$work/errors"; then
         planned=false broken="$1. 'apt-get --fix-broken install' finds no solution$(describe_cause "$work/simulation" "$work/errors")."
         return 1

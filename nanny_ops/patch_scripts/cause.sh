@@ -11,7 +11,7 @@ awk_plain='function plain(line,    kind, file) {
     if (line ~ /^<(progress|download|option|text|description|solvable)/) return ""
     if (line ~ /^<message type="/) { kind = line; sub(/^<message type="/, "", kind); sub(/".*/, "", kind); kind = kind == "info" ? "" : kind ": " }
     if (line ~ /^<\/?[a-z?]/ || line ~ /<\/message>$/) gsub(/<\/?[a-z?][^>]*>/, "", line)
-    sub(/^.*\[Y\/n\] /, "", line) # a question that was answered by itself
+    sub(/^.*\[Y\/n\] /, "", line) # a prompt that was answered automatically
     gsub(/&apos;/, "\047", line); gsub(/&quot;/, "\"", line); gsub(/&lt;/, "<", line); gsub(/&gt;/, ">", line); gsub(/&amp;/, "\\&", line)
     return kind line
 }
@@ -97,7 +97,7 @@ cause() {
         names_cause(low) {
             line = bare(line)
             for (i = 1; i <= n; i++) if (index(line, said[i]) || index(said[i], line)) {
-                if (low ~ /signature is not available/) { said[i] = line; found[i] = line } # more than that a file is not there
+                if (low ~ /signature is not available/) { said[i] = line; found[i] = line } # more specific than a missing file
                 next
             }
             if (n < 3) { said[++n] = line; found[n] = line hint(low) }
@@ -112,7 +112,7 @@ cause() {
             if (n) print ""
         }'
 }
-describe_cause() { # the same after a colon, and what else explains a failure; nothing if nothing was said
+describe_cause() { # the same after a colon, with other likely causes; empty without output
     { cause "$@" && circumstances; } | awk '{ printf "%s%s", (NR > 1 ? "; " : ": "), $0 } END { if (NR) print "" }'
 }
 

@@ -60,7 +60,7 @@ note() {
             *:) line="$line,\"${1%:}\":$2" ;;
             *) line="$line,\"$1\":$(printf '%s' "$2" | tr '\n\t' '; ' | awk "$awk_text"'{ print text(substr($0, 1, 2000)) }')" ;;
         esac
-        case $line in *:) line="$line\"\"" ;; esac # awk prints nothing for nothing
+        case $line in *:) line="$line\"\"" ;; esac # awk prints nothing for empty input
         shift 2
     done
     printf 'nanny-note {%s}\n' "$line"
@@ -86,7 +86,7 @@ changes() {
     END { print "]" }'
 }
 
-fail() { # exit code, sentence
+fail() { # exit code, message
     echo "$self: $2" >&2
     case $1 in
         4) note ended how partial ;;
@@ -120,7 +120,7 @@ options() { # the script's own arguments
         esac
         case $option in
             --exclude | --only)
-                found=$(names "$option" "$value") || { # it has said why, but its list went into the variable
+                found=$(names "$option" "$value") || { # it printed the reason, but its list went into the variable
                     echo '[]'
                     exit 2
                 } ;;
@@ -163,7 +163,7 @@ wrong_system() {
     fail 3 "this system is '$(release ID | grep . || echo unknown)' $(release VERSION_ID); this script supports $family."
 }
 
-serves() { # words of os-release's ID and ID_LIKE, of which one must be there
+serves() { # values of os-release's ID and ID_LIKE, of which one must match
     alike=" $(release ID) $(release ID_LIKE) "
     for word in "$@"; do
         case $alike in *" $word "*) return ;; esac
@@ -199,7 +199,7 @@ holder() {
         [ -z "$found" ] || { echo "$found" && return; }
     done
 }
-may_hold() { # pid, file: whether the process has it open, or cannot be looked at
+may_hold() { # pid, file: whether the process has it open, or cannot be inspected
     [ -r "$root/proc/$1/fd" ] || return 0
     for link in "$root/proc/$1/fd"/*; do
         [ "$(readlink "$link")" != "$2" ] || return 0

@@ -15,7 +15,7 @@ root=${NANNY_ROOT:-}
 
 distribution=$(release ID)
 
-begin() { # the names of distributions served; then whatever is needed is there, and a private folder
+begin() { # supported distributions; checks the requirements and creates a private folder
     serves "$@"
     command -v "$program" >/dev/null 2>&1 || fail 3 "$program is not installed; this script supports $family."
     for tool in awk sed grep mktemp sort comm find stat date; do
@@ -78,7 +78,7 @@ unlocked() {
     done
 }
 
-named_holder() { # by the manager's own words
+named_holder() { # from the manager's output
     pid=$(grep -h -i -E "$lock_words" "$said" "$said.errors" | sed -n 's/.*pid[ :]*\([0-9][0-9]*\).*/\1/p' | head -n 1)
     [ -z "$pid" ] || echo "$pid $(cat "/proc/$pid/comm" 2>/dev/null)"
 }
@@ -207,7 +207,7 @@ beside() {
         -o -name '*.pacsave' -o -name '*.apk-new' \) 2>/dev/null | sort
 }
 
-tell_beside() { # files with what the manager said
+tell_beside() { # files with the manager's output
     {
         beside | comm -13 "$work/beside-before" -
         sed -n 's/.* \(saved\|created\|installed\) as \(\/[^ ]*\.\(rpmnew\|rpmsave\|rpmorig\|pacnew\|pacsave\)\).*/\2/p' "$@" 2>/dev/null
@@ -230,14 +230,14 @@ tell_missed() { # file of both, separated by tabs
     while IFS="$tab" read -r repository why; do missed "$repository" "$why$more"; done <"$1"
 }
 
-finish() { # exit code, what was not done; a script's last words
+finish() { # exit code, what was not done; prints the final output
     if [ "$1" -ne 0 ]; then echo "$self: $2" >&2; fi
     if [ "$1" -eq 4 ]; then note ended how partial; fi
     changes <"$work/done"
     return "$1"
 }
 
-carry_out() { # words for perform
+carry_out() { # arguments for perform
     check_room "$work/plan"
     performed=0 stopped='' partly=''
     cp "$work/plan" "$work/done"

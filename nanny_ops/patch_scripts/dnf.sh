@@ -9,7 +9,7 @@
 # call; the administrator's version locks are kept and respected. rpm always replaces a configuration file that is not
 # marked noreplace, and saves the old one as *.rpmsave.
 self=dnf.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
 manager=dnf program=dnf
 family='Fedora, and RHEL, CentOS, AlmaLinux, Rocky and Oracle Linux from version 8 on'
 lock_words='another copy is running|waiting for process with pid|failed to obtain .*lock'
@@ -39,7 +39,7 @@ esac
 COLUMNS=1000 # dnf5 folds its table at this width, in the middle of words
 export COLUMNS
 
-dnf_() { # dnf with what every call has; the private folders of a dry run are in $private
+dnf_() { # dnf with the common options; the private folders of a dry run are in $private
     # shellcheck disable=SC2086 # options without blanks, as dnf itself splits them
     set -- dnf -y $private --nobest '--setopt=*.skip_if_unavailable=True' $exclusions "$@"
     $five || set -- "$@" --setopt=exit_on_lock=True
@@ -65,10 +65,10 @@ dnf_ --refresh makecache
 code=$?
 sed -n "s/.*[Ff]ailed to download metadata for repo '\([^']*\)'.*/\1/p; s/.*[Ff]ailed to download metadata .* for repository \"\([^\"]*\)\".*/\1/p
     s/^Ignoring repositories: *//p" "$said" "$said.errors" | tr ', ' '\n' | sed '/^$/d' | sort -u >"$work/missed"
-while read -r repository; do # what was said of each stands above the line that names it, or below
+while read -r repository; do # each error is above or below the line that names the repository
     why=$(awk -v name="$repository" '/^Errors during downloading metadata for repository/ { own = index($0, "\047" name "\047") }
         /^(Error: )?Failed to download metadata/ { own = 0; if (index($0, "\047" name "\047") || index($0, "\"" name "\"")) { printf "%s", above; print; getline; print } }
-        / \| / { above = "" } /^>>> / { above = above $0 "\n" } # as dnf5 has it
+        / \| / { above = "" } /^>>> / { above = above $0 "\n" } # the format of dnf5
         own' "$said.errors" "$said" | cause)
     printf '%s\t%s\n' "$repository" "$why"
 done <"$work/missed" >"$work/missed-why"
@@ -108,7 +108,7 @@ fi
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
 # The transaction that dnf would run for these arguments, as name, old, new, repository, security, size.
-plan() { # file, words
+plan() { # file, arguments
     into=$1
     shift
     unlocked_plan "$@" || {

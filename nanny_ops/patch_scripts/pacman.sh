@@ -11,7 +11,7 @@
 # repositories have only older versions. The databases are fetched into a temporary directory and installed only when
 # the upgrade starts: a system whose databases are newer than its packages is already partially upgraded.
 self=pacman.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # with a colon, for holds of a fleet may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # allows a colon: fleet-wide holds may name other systems' packages
 manager=pacman program=pacman
 family='Arch Linux, Manjaro, EndeavourOS and what else is like Arch'
 lock_words='unable to lock database'
@@ -24,14 +24,14 @@ if $only_given; then fail 2 "--only: Arch can only be upgraded as a whole; use -
 if $security_only; then fail 2 "--security-only: Arch does not mark security updates."; fi
 begin arch archlinux manjaro
 kernels=replaced
-chmod 755 "$work" # pacman downloads as a user of its own, who must get in
+chmod 755 "$work" # pacman downloads as a separate user, which needs access
 database=$(pacman-conf DBPath 2>/dev/null)
 database=$root${database:-/var/lib/pacman}
 database=${database%/}
 lock_files=$database/db.lck
 
 sandbox='' settings=$root/etc/pacman.conf merge=''
-merged() { # in one stream, for pacman only reports by the line before whose script has failed
+merged() { # one stream: only the preceding line shows whose script failed
     "$@" 2>&1
 }
 pacman_() {
@@ -94,7 +94,7 @@ cp -p "$database"/sync/*.db "$database"/sync/*.sig "$work/db/sync" 2>/dev/null #
 fetch() {
     pacman_ --dbpath "$work/db" --logfile /dev/null -Sy
 }
-leave_out() { # file of repositories: settings in which these are not
+leave_out() { # file of repositories: a configuration without them
     pacman-conf | awk 'FILENAME == ARGV[1] { out["[" $0 "]"] = 1; next } /^\[/ { off = ($0 in out) } !off' "$1" - >"$work/pacman.conf"
     settings=$work/pacman.conf
 }
@@ -218,7 +218,7 @@ perform() {
     if [ "$result" -ne 0 ]; then databases_back; fi
     return "$result"
 }
-databases_back() { # where nothing was upgraded: newer databases over older packages would be half an upgrade
+databases_back() { # if nothing was upgraded: newer databases with older packages would be a partial upgrade
     installed >"$work/still"
     if [ -s "$work/still" ] && [ -z "$(differences "$work/before" "$work/still")" ]; then
         rm -f "$database"/sync/*

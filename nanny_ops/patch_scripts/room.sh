@@ -39,7 +39,7 @@ read_only() { # folder: its file system cannot be written, and no hook of a mana
     awk -v place="$3" '$2 == place { options = "," $4 "," } END { exit options !~ /,ro,/ }' "$root/proc/self/mounts"
 }
 
-boot_needed() { # RAM disks, kernels: KiB, each as large as the largest that is there
+boot_needed() { # initramfs images, kernels: KiB, assuming each is as large as the largest present
     find "$root/boot" -maxdepth 1 -type f -exec ls -lL {} + 2>/dev/null | awk -v disks="$1" -v images="$2" '
         { name = $NF; sub(/.*\//, "", name) }
         name ~ /^(vmlinu|bzImage|Image)/ && $5 > image { image = $5 }
@@ -47,7 +47,7 @@ boot_needed() { # RAM disks, kernels: KiB, each as large as the largest that is 
         END { printf "%d\n", (images * image + disks * disk) / 1024 }'
 }
 
-lacking() { # plan: one sentence part for each thing that it lacks
+lacking() { # plan: one clause for each shortage
     # shellcheck disable=SC2046 # six numbers
     set -- $(room_needed "$1")
     lacks_room /var/cache "$1" 'the downloads'

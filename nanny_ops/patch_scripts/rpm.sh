@@ -122,7 +122,7 @@ planned() { # file
     } | flagged | sort -u >"$1"
 }
 
-look_around() { # what is installed, and of that what comes beside its older versions
+look_around() { # list the installed packages, and those that allow several versions
     installed >"$work/now" || fail 100 "rpm cannot list the installed packages: $(head -n 1 "$work/rpm-errors")."
     rpm -q --whatprovides 'installonlypkg(kernel)' 'installonlypkg(kernel-module)' --qf '%{NAME}\n' 2>/dev/null |
         grep -v ' ' | sort -u >"$work/installonly"
@@ -187,7 +187,7 @@ others_can_go() {
     echo "Continuing without: $(tr '\n' ' ' <"$work/more")"
 }
 
-upgrade_others() { # words for upgrade, of dnf and yum, which leaves out what $exclusions names
+upgrade_others() { # arguments for upgrade, of dnf and yum, which leaves out what $exclusions names
     upgrade "$@"
     while others_can_go; do
         while read -r name; do exclusions="$exclusions --exclude=$name"; done <"$work/more"

@@ -10,7 +10,7 @@
 # refused there. Sizes are rounded as yum reports them. rpm always replaces a configuration file that is not marked
 # noreplace, and saves the old one as *.rpmsave.
 self=yum.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
 manager=yum program=yum
 family='RHEL, CentOS, Oracle Linux, Scientific Linux and CloudLinux 7'
 lock_words='another app is currently holding the yum lock|existing lock .*another copy is running'
@@ -27,7 +27,7 @@ case $distribution:${version%%.*} in
 esac
 begin "$distribution"
 lock_files="$root/var/run/yum.pid $root/var/lib/rpm/.rpm.lock"
-TMPDIR=$work/tmp # where yum saves a transaction that nobody agreed to
+TMPDIR=$work/tmp # where yum saves an unconfirmed transaction
 export TMPDIR
 
 private=''
@@ -38,7 +38,7 @@ if $dry_run; then
 fi
 exclusions=''
 for name in $exclude; do exclusions="$exclusions --exclude=$name"; done
-yum_() { # yum with what every call has; the private folders of a dry run are in $private
+yum_() { # yum with the common options; the private folders of a dry run are in $private
     # shellcheck disable=SC2086 # options without blanks
     unlocked yum -y $private --setopt=exit_on_lock=1 '--setopt=*.skip_if_unavailable=1' --skip-broken $exclusions "$@"
 }
@@ -47,7 +47,7 @@ yum_() { # yum with what every call has; the private folders of a dry run are in
 
 for journal in "$root"/var/lib/yum/transaction-all.*; do
     [ -e "$journal" ] || continue
-    complete() { # what a yum that died had still to do; where the program is missing, its journal is only put away
+    complete() { # finish an interrupted transaction; without the tool for it, only move its journal away
         if command -v yum-complete-transaction >/dev/null; then yum-complete-transaction -y; else
             mkdir -p "$root/var/lib/yum/cut-short" && mv "$root"/var/lib/yum/transaction-* "$root/var/lib/yum/cut-short"
         fi
@@ -71,7 +71,7 @@ sed -n 's/^.*failure: .* from \([^ :]*\):.*/\1/p' "$said" "$said.errors" | sort 
 if [ "$code" -ne 0 ] && ! grep -q -i 'No matching Packages to list' "$said.errors"; then
     fail 100 "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
 fi
-while read -r repository; do # an address does not name its repository: it stands before the line that does, and once more after
+while read -r repository; do # a URL does not name its repository: it comes before the line that does, and again after it
     why=$(awk -v name="$repository" '/failure: .* from [^ :]*:/ { own = index($0, " from " name ":"); if (own) print text; text = ""; after = 1; next }
         after && /^(https?|ftp|file):/ { if (own) print; next }
         { after = 0; text = text $0 "\n" }' "$said.errors" "$said" | cause)
@@ -106,7 +106,7 @@ fi
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
 # The transaction that yum would run for these arguments, as name, old, new, repository, security, size.
-plan() { # file, words
+plan() { # file, arguments
     into=$1
     shift
     # "Exiting on user command" is expected without a confirmation; the table comes before it.

@@ -11,7 +11,7 @@
 # installed. rpm always replaces a configuration file that is not marked noreplace, and saves the old one as *.rpmsave.
 # A root managed by transactional-update is not changed.
 self=zypper.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # with a colon, for holds of a fleet may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
 manager=zypper program=zypper
 family='openSUSE Leap, Tumbleweed and Slowroll, and SUSE Linux Enterprise'
 lock_words='system management is locked'
@@ -51,7 +51,7 @@ if $dry_run; then
     export ZYPP_LOGFILE
 fi
 
-lock_out() { # the locks of names on stdin, in the form of the file
+lock_out() { # print locks for the names on stdin, in the format of the locks file
     sed 's/.*/\ntype: package\nmatch_type: exact\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
 }
 if [ -r "$root/etc/zypp/locks" ]; then cat "$root/etc/zypp/locks"; fi >"$work/locks"
@@ -100,7 +100,7 @@ attribute() { # awk: the value of an attribute of the element in $0
     function full(arch) { name = attribute("name"); return arch == native || arch == "noarch" ? name : name "." arch }
     '
 }
-elements() { # one element a line, of a file of XML
+elements() { # print an XML file with one element per line
     sed 's/></>\n</g' "$1"
 }
 
@@ -109,7 +109,7 @@ refresh_said() { # repositories that could not be refreshed
         s/.*Repository &apos;\([^&]*\)&apos; is invalid.*/\1/p
         s/.*Repository '\([^']*\)' is invalid.*/\1/p" "$said" "$said.errors" | sed 's/^apos;//' | sort -u
 }
-why_missed() { # of repositories on stdin: each with the reason, which stands above the line that skips it
+why_missed() { # print each repository on stdin with the reason, found above the line that skips it
     while read -r repository; do
         why=$(awk -v name="$repository" '/Skipping repository/ { if (index($0, name)) printf "%s", text; text = ""; next }
             { text = text $0 "\n" }' "$said" | cause)
@@ -181,7 +181,7 @@ summary() {
         /^<solvable .*type="package"/ && part == "to-remove" { print full(attribute("arch")), attribute("edition"), "", "", attribute("arch") }'
 }
 
-plan() { # file, command, words
+plan() { # file, command, arguments
     into=$1 command=$2
     shift 2
     zypper_ --no-refresh "$command" --dry-run "$@" || {

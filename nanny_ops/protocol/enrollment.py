@@ -112,7 +112,7 @@ class TokenAnswer:
     access_token: str
     refresh_token: str
     agent_id: str
-    token_type: str = "Bearer"  # noqa: S105  the word of the protocol, not a secret
+    token_type: str = "Bearer"  # noqa: S105  a protocol constant, not a secret
     #: Seconds.
     expires_in: int = ACCESS_TOKEN_LIFETIME
     #: The keys that sign scripts; empty if the control plane signs none.

@@ -60,7 +60,7 @@ class Update:
         """
         record, state = convert_record(order, UpdateRecord), await self._machine.do(LookUpdate())
         if state.order_id == order.id:
-            if not session.order.claim and state.claim:  # begun from here before the spool was lost
+            if not session.order.claim and state.claim:  # started here before the spool was lost
                 session.adopt(state.claim)
             if order.state is not State.STARTED:
                 session.started()
@@ -75,7 +75,7 @@ class Update:
         async with session.held():
             state = await self._stage(record, state, session)
             await self._machine.do(SwitchUpdate(order_id=order.id, claim=session.order.claim, sha256=record.sha256))
-            session.started()  # not before: without a folder of the trial it can begin anew
+            session.started()  # not earlier: without a trial directory it can restart
             return await self._see(record, state, session)
 
     async def _judge(self, record: UpdateRecord, state: UpdateState) -> Finding | None:
