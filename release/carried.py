@@ -75,7 +75,7 @@ def main(arguments: list[str]) -> int:
         return 0
     if arguments == ["--check"]:
         if found := differing():
-            sys.stderr.write(f"The role patch carries what is out of date ({', '.join(found)}); type ./run docs\n")
+            sys.stderr.write(f"The role patch has outdated files ({', '.join(found)}); type ./run docs\n")
         return 1 if found else 0
     sys.stderr.write("usage: python -m release.carried --write | --check\n")
     return 2

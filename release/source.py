@@ -35,7 +35,7 @@ def version_of(root: Path = ROOT) -> str:
 def demand_version(text: str) -> str:
     """Check that a version is valid for a package, and return it. Raises SettingsError."""
     if not _SIMPLE.fullmatch(text):
-        raise SettingsError(f"'{text}' is no version like 1.2.3, 1.2.3rc1 or 1.2.3.dev4.")
+        raise SettingsError(f"'{text}' is not a version like 1.2.3, 1.2.3rc1 or 1.2.3.dev4.")
     return text
 
 

@@ -63,7 +63,7 @@ class Answer:
         try:
             return msgspec.json.decode(self.body, type=kind)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-            raise Rejected(f"The control plane's answer cannot be understood: {error}", status=self.status) from error
+            raise Rejected(f"The control plane's response is invalid: {error}", status=self.status) from error
 
 
 class ApiClient:

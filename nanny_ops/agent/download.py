@@ -50,7 +50,7 @@ class Download:
             raise Refused(Outcome.REFUSED, f"An archive of {size} bytes is not fetched.")
         have, problem, empty, retry_after = _size(target), "", 0, 0.0
         if self._free(target.parent) < size - have + RESERVE:
-            raise Refused(Outcome.DISK_FULL, f"{target.parent} has no room for {size} bytes.")
+            raise Refused(Outcome.DISK_FULL, f"{target.parent} has no space for {size} bytes.")
         while have < size and empty < TRIES:
             if empty or problem:
                 await self._sleep(max(retry_after, backoff.delay(empty, self._random)))
@@ -69,9 +69,7 @@ class Download:
             empty, have = (0 if grown - have >= LEAST else empty + 1), grown
             log.info("event=download have=%d of=%d reason=%r", have, size, problem)
         if have < size:
-            raise Refused(
-                Outcome.TIMED_OUT, f"The download brought nothing more after {have} of {size} bytes: {problem}"
-            )
+            raise Refused(Outcome.TIMED_OUT, f"The download stalled after {have} of {size} bytes: {problem}")
         _check(target, sha256)
 
     def _hopeless(self, error: Rejected | ForeignHost) -> str:
@@ -94,7 +92,7 @@ class Download:
             have += len(piece)
             if have > size:
                 file.truncate(0)
-                raise Refused(Outcome.CHECKSUM_MISMATCH, f"More came than the {size} bytes that were promised.")
+                raise Refused(Outcome.CHECKSUM_MISMATCH, f"Received more than the {size} bytes expected.")
             file.write(piece)
             if self._now() - since >= WINDOW:
                 if have - mark < LEAST:
@@ -112,7 +110,7 @@ def _size(target: Path) -> int:
 def _shorter(target: Path, have: int, size: int) -> Refused:
     """Delete an archive that is shorter than announced, and return the error."""
     target.unlink(missing_ok=True)
-    sentence = f"The archive ends after {have} of the {size} bytes that were promised; it was not unpacked."
+    sentence = f"The archive ends after {have} of the {size} bytes expected; it was not unpacked."
     return Refused(Outcome.CHECKSUM_MISMATCH, sentence)
 
 

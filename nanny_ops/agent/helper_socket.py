@@ -95,5 +95,5 @@ class HelperSocket:
 
 def _fitting(answer: HelperAnswer | UpdateState, wanted: type) -> HelperAnswer | UpdateState:
     if not isinstance(answer, wanted):
-        raise MachineError(f"The helper answered with {type(answer).__name__} in the place of {wanted.__name__}.")
+        raise MachineError(f"The helper answered with {type(answer).__name__} instead of {wanted.__name__}.")
     return answer

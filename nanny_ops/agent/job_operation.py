@@ -129,7 +129,7 @@ class JobOperation(ABC, Generic[R]):
             await session.remark(state.remark)
             await self._sleep(POLL)
             state = await self._machine.do(GetJob(job_id=order.id))
-        return Finding(outcome=Outcome.UNKNOWN, reason="The job did not end in time and could not be ended.")
+        return Finding(outcome=Outcome.UNKNOWN, reason="The job did not end in time and could not be stopped.")
 
 
 def vmid_of(order: Order) -> int | None:

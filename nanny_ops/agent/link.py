@@ -137,15 +137,15 @@ class Link:
                     strange = strange or self._strange(event.name)
         except TimeoutError:
             raise (
-                Rejected(strange) if strange else Unreachable(f"The stream did not greet within {SILENCE} s.")
+                Rejected(strange) if strange else Unreachable(f"The stream sent no connect event within {SILENCE} s.")
             ) from None
         except msgspec.MsgspecError as error:
-            raise Rejected(f"The stream's greeting cannot be understood: {error}") from error
-        raise Rejected(strange) if strange else Unreachable("The stream ended before its greeting.")
+            raise Rejected(f"The stream's connect event is invalid: {error}") from error
+        raise Rejected(strange) if strange else Unreachable("The stream ended before its connect event.")
 
     def _strange(self, name: str) -> str:
         reason = f"The stream's first event is {name[:64]!r} and not 'connect', so there is nothing to subscribe with."
-        log.warning("event=not_subscribed reason=%r action='open orders are asked for now and then'", reason)
+        log.warning("event=not_subscribed reason=%r action='polling for open orders instead'", reason)
         self._subscribed(reason)
         return reason
 

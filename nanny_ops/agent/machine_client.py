@@ -113,7 +113,7 @@ class InProcess:
         if wait:
             permit.acquire()
         try:
-            answer, error = (None, MachineError("The agent is ending.")) if self._closed else self._try(verb)
+            answer, error = (None, MachineError("The agent is shutting down.")) if self._closed else self._try(verb)
         finally:
             permit.release()
         with contextlib.suppress(RuntimeError):  # the loop has been closed meanwhile

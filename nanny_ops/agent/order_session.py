@@ -87,7 +87,7 @@ class OrderSession:
                 return
         if self.cancelled.is_set():
             raise Withdrawn("Cancelled before it began.")
-        raise Unreachable("The lease has lapsed each time its answer came.")
+        raise Unreachable("The lease had expired each time the response arrived.")
 
     def adopt(self, claim: str) -> None:
         """Store the claim. Raises SpoolError."""

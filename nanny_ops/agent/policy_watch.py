@@ -62,7 +62,7 @@ class PolicyWatch:
         try:
             rules = policy.load(path)
         except SettingsError as error:
-            log.error("event=policy_unreadable reason=%r action='the policy read before holds'", error.message)
+            log.error("event=policy_unreadable reason=%r action='the previous policy still applies'", error.message)
             return False
         if (rules, path) == (self._context.policy, self._context.policy_file):
             return False

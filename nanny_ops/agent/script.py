@@ -60,6 +60,6 @@ class Scripts:
             raise Refused(Outcome.SCRIPT_UNKNOWN if unknown else Outcome.REFUSED, error.message) from error
         found = hashlib.sha256(script).hexdigest()
         if not hmac.compare_digest(found.encode(), promised.encode()):
-            sentence = f"The script's SHA-256 is {found}, the control plane promised {promised[:64]}; it was not run."
+            sentence = f"The script's SHA-256 is {found}, the control plane announced {promised[:64]}; it was not run."
             raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)
         return script

@@ -279,7 +279,7 @@ def _label(row: Setting) -> str:
 
 def _text(row: Setting, value: Any) -> str:
     if not isinstance(value, str):
-        raise SettingsError(f"{_label(row)} must be a text.")
+        raise SettingsError(f"{_label(row)} must be a string.")
     return value.strip()
 
 

@@ -158,7 +158,7 @@ class StaticToken:
         token = self._current()
         answer = await self._ask(token)
         if self.agent_id and answer.agent_id != self.agent_id:
-            raise IdentityRefused("The static token speaks for another agent now; start this one again.")
+            raise IdentityRefused("The static token now belongs to another agent; restart this agent.")
         self._token, self.agent_id = token, answer.agent_id
         self._due = self._clock() + ASK_EVERY
         self._keep(answer)

@@ -229,5 +229,5 @@ class Trust:
 
 
 def _sentence(what: "SignedKind", good: int, needed: int, bad: set[str]) -> str:
-    forged = f" What is said to be signed by {', '.join(sorted(bad))} is not." if bad else ""
+    forged = f" The signature by {', '.join(sorted(bad))} is invalid." if bad else ""
     return f"{good} of {needed} trusted keys have signed this {what.noun}; it was not {what.done}.{forged}"

@@ -86,7 +86,7 @@ def _plain_hint(url: str) -> str:
     host = urlsplit(url).hostname or ""
     if host == "localhost" or host.startswith("127.") or host == "::1":
         return f"use http{url.removeprefix('https')}."
-    return "have it speak https, for the token must not travel readable: see 'nanny-ops certificate make --help'."
+    return "enable https, since the token must not be sent unencrypted: see 'nanny-ops certificate make --help'."
 
 
 def _behind(error: BaseException | None, kind: type[Cause]) -> Cause | None:
@@ -103,7 +103,7 @@ def _about_certificate(url: str, error: ssl.SSLCertVerificationError, trust: str
     code = getattr(error, "verify_code", 0)
     begin = f"The certificate of {url} is not accepted: {reason.rstrip('.')}."
     if code in OTHER_NAME:
-        return f"{begin} Use a name that is in it, or have one made for this name."
+        return f"{begin} Use a name that is in it, or issue one for this name."
     if code in WRONG_TIME:
-        return f"{begin} Have it renewed, and look at the clocks of both machines."
+        return f"{begin} Renew it, and check the clocks of both machines."
     return f"{begin} {trust}"

@@ -215,7 +215,7 @@ class Client(
 
 def _headers(token: str, team: str) -> dict[str, str]:
     if not team.isascii() or not team.isprintable():
-        raise SettingsError(f"'{team}' is no name of a team.")
+        raise SettingsError(f"'{team}' is not a valid team name.")
     return ({"Authorization": f"Bearer {token}"} if token else {}) | ({"Nanny-Team": team} if team else {})
 
 
@@ -238,5 +238,5 @@ def _checked(url: str) -> str:
     if parts.scheme not in {"http", "https"} or not host:
         raise SettingsError(f"'{url}' is not an address; write it as https://nanny.example.com.")
     if parts.scheme == "http" and not is_loopback(host):
-        raise SettingsError(f"Will not speak plain http to {host}: the token would travel readable; use https.")
+        raise SettingsError(f"Refusing plain http to {host}: the token would be sent unencrypted; use https.")
     return url.rstrip("/")

@@ -48,7 +48,7 @@ def _build(kind: Any, value: Any) -> Any:
             return cast("type", kind)(**known)
         except TypeError as error:
             raise Unavailable(
-                f"The control plane is of another release: its answer lacks a field ({error})."
+                f"The control plane runs another release: its response lacks a field ({error})."
             ) from error
     inner = typing.get_args(kind)
     origin = typing.get_origin(kind)

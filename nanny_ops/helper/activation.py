@@ -18,10 +18,10 @@ def listener(environ: MutableMapping[str, str], pid: int, first: int = FIRST) ->
     try:
         found = socket.socket(fileno=first)
     except OSError as error:
-        raise SettingsError(f"The file handed over is no socket: {error.strerror}.") from error
+        raise SettingsError(f"The passed file descriptor is not a socket: {error.strerror}.") from error
     if (found.family, found.type) != (socket.AF_UNIX, socket.SOCK_STREAM) or not _listens(found):
         found.close()
-        raise SettingsError("The socket handed over is no unix stream socket that listens.")
+        raise SettingsError("The passed socket is not a listening unix stream socket.")
     found.set_inheritable(False)
     return found
 

@@ -99,7 +99,7 @@ def _check_script(job: ScriptJob) -> None:
         raise _refusal("The script is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
     _check_words(job.argv)
     if job.dry_run and job.argv[:1] != ["--dry-run"]:
-        raise _refusal("A dry run whose first argument is not --dry-run would be none.")
+        raise _refusal("The first argument of a dry run must be --dry-run.")
     if job.plan is not None:
         _check_plan(job.plan, job.dry_run)
 
@@ -107,7 +107,7 @@ def _check_script(job: ScriptJob) -> None:
 def _check_plan(plan: Plan, dry_run: bool) -> None:
     """Refuse hooks and probes out of bounds; a dry run changes nothing, so it has none."""
     if len(plan.hooks) > MOST_HOOKS or len(plan.probes) > MOST_PROBES or (dry_run and plan.hooks):
-        raise _refusal("The hooks or the probes are too many, or a dry run has hooks.")
+        raise _refusal("Too many hooks or probes, or a dry run has hooks.")
     if not 0 <= plan.bake_seconds <= LONGEST_TIMEOUT or plan.backup_max_age_hours < 0:
         raise _refusal("The plan's times are out of bounds.")
     if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", plan.backup_storage):
@@ -119,7 +119,7 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
             raise _refusal("A hook is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
         _check_words(hook.argv)
     if any(probe.kind == "command" for probe in plan.probes):
-        raise _refusal("Nobody has signed the commands of a probe; what they do belongs into a hook.")
+        raise _refusal("Probe commands are unsigned; use a hook instead.")
 
 
 def _check_words(argv: list[str]) -> None:
@@ -127,7 +127,7 @@ def _check_words(argv: list[str]) -> None:
     if len(sizes) > MOST_WORDS or max(sizes, default=0) > LONGEST_WORD or sum(sizes) > WORDS_CAP:
         raise _refusal("The script's arguments are too long.")
     if any("\0" in word for word in argv):
-        raise _refusal("The script's arguments hold a NUL character.")
+        raise _refusal("The script's arguments contain a NUL character.")
 
 
 def _demand_dry(job: ScriptJob) -> None:
@@ -137,9 +137,9 @@ def _demand_dry(job: ScriptJob) -> None:
     """
     if DRY_RUN_MARK not in job.script.split(b"\n"):
         line = DRY_RUN_MARK.decode()
-        raise _refusal(f"The policy lets nothing be changed here now, and this script has no line '{line}'.")
+        raise _refusal(f"The policy allows no changes now, and this script has no line '{line}'.")
     if job.plan is not None and job.plan.start_stopped:
-        raise _refusal("The policy lets nothing be changed here now, so no guest is started for a dry run.")
+        raise _refusal("The policy allows no changes now, so no guest is started for a dry run.")
 
 
 def check_update(verb: StageUpdate | SwitchUpdate | ConfirmUpdate | EndUpdate) -> None:
@@ -156,10 +156,10 @@ def check_update(verb: StageUpdate | SwitchUpdate | ConfirmUpdate | EndUpdate) -
 
 def _check_prune(job: PruneJob) -> None:
     if not 1 <= len(job.snapshots) <= MOST_SNAPSHOTS or job.timeout_seconds > LONGEST_PRUNE:
-        raise _refusal("The snapshots are too many or none, or the time limit is out of bounds.")
+        raise _refusal("Too many snapshots or none, or the time limit is out of bounds.")
     for snapshot in job.snapshots:
         if not _SNAPSHOT.fullmatch(snapshot.name):
-            raise _refusal(f"'{snapshot.name[:64]}' is no snapshot of ours.")
+            raise _refusal(f"'{snapshot.name[:64]}' is not a snapshot of nanny-ops.")
         check_id(snapshot.operation_id)
 
 
@@ -273,7 +273,7 @@ class Authorizer:
             policy = self.policy()
             keys = sorted(self.keyring.trusted(policy))
             if len(keys) < policy.threshold:
-                problem = f"{len(keys)} keys count, and the policy asks for {policy.threshold}."
+                problem = f"{len(keys)} keys are trusted, but the policy requires {policy.threshold}."
         except (SettingsError, VerbRefused) as error:
             problem = error.message
         path = str(self.policy_file) if self.policy_file.exists() else ""

@@ -67,7 +67,7 @@ class JobVerbs:
         if state.phase not in (JobPhase.ABSENT, JobPhase.READY):
             return state
         if job.job_id in self._completed:
-            raise VerbRefused("This job was begun before, and is over; it is not begun again.")
+            raise VerbRefused("This job has already run; it is not started again.")
         authorized = self._authorizer.authorize(job)
         if state.phase is JobPhase.ABSENT:
             self._find_room()
@@ -77,7 +77,7 @@ class JobVerbs:
 
     def _find_room(self) -> None:
         if self._jobs_dir.exists() and sum(1 for _ in self._jobs_dir.iterdir()) >= MOST_JOBS:
-            raise DiskFull(f"{MOST_JOBS} jobs lie here that nobody has fetched; no further one is begun.")
+            raise DiskFull(f"{MOST_JOBS} jobs have not been collected; no more are started.")
 
     def _share(self, state: JobState) -> JobState:
         if state.phase is not JobPhase.ABSENT:

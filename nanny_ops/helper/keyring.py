@@ -49,7 +49,7 @@ class Keyring:
         if self.source == NOWHERE:
             raise VerbRefused(
                 f"{self._owners_file} names no keys and this machine was not registered by root, "
-                "and without a signature nothing is begun as root.",
+                "and nothing runs as root without a signature.",
                 outcome=Outcome.SIGNATURE_MISSING.value,
             )
         if self.source == FILE:

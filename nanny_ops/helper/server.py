@@ -66,9 +66,9 @@ class Server:
     def _welcome(self, connection: socket.socket) -> bool:
         """Check the peer before reading anything; return False if it is refused."""
         peer = self._peer_of(connection)
-        reason = "" if self._permits(peer) else "this user may not ask"
+        reason = "" if self._permits(peer) else "this user is not allowed"
         with self._lock:
-            reason = reason or ("too many verbs are under way" if self._busy >= self._room else "")
+            reason = reason or ("too many concurrent requests" if self._busy >= self._room else "")
             self._busy += not reason
         if reason:
             log.warning("event=peer_refused pid=%d uid=%d reason=%r", peer.pid, peer.uid, reason)

@@ -41,7 +41,7 @@ SETTINGS: tuple[Setting, ...] = (
         key="trusted_keys_file",
         kind="path",
         default="/etc/nanny-ops/trusted-keys",
-        help="File of the keys that must sign scripts; without it those count that root has registered.",
+        help="File of the keys that must sign scripts; without it, the keys that root pinned at registration.",
     ),
     Setting(
         key="pve_url",
@@ -62,7 +62,7 @@ SETTINGS: tuple[Setting, ...] = (
         default="/etc/pve/pve-root-ca.pem",
         help="File of PEM certificates that sign that API's certificate, where there is no fingerprint.",
     ),
-    Setting(key="idle_seconds", kind="seconds", default=60, help="Seconds without a verb until it ends, 1 to 3600."),
+    Setting(key="idle_seconds", kind="seconds", default=60, help="Idle seconds until it exits, 1 to 3600."),
 )
 
 
@@ -124,9 +124,9 @@ def _read(row: Setting, value: Any) -> Any:
             raise SettingsError(f"'{row.key}' must be a whole number from 1 to 3600.")
         return value
     if not isinstance(value, str | int) or isinstance(value, bool):
-        raise SettingsError(f"'{row.key}' must be a text.")
+        raise SettingsError(f"'{row.key}' must be a string.")
     if row.kind != "path":
         return str(value)
     if not str(value).startswith("/"):
-        raise SettingsError(f"'{row.key}' must be a whole path, from / on.")
+        raise SettingsError(f"'{row.key}' must be an absolute path.")
     return Path(str(value))

@@ -34,7 +34,7 @@ def _of_container(vmid: int | None, run: Run, environ: Mapping[str, str]) -> str
     try:
         done = run(argv, timeout=LOOK, env=environ, cwd="/", cap=65536)
     except ProgramMissing as error:
-        raise _refusal(Outcome.NO_PROXMOX, "pct is not installed here: this is no Proxmox VE node.") from error
+        raise _refusal(Outcome.NO_PROXMOX, "pct is not installed here: this is not a Proxmox VE node.") from error
     stderr = done.stderr.decode("utf-8", "replace").strip()
     if done.exit_code == 0:
         return _start(done.stdout.decode("utf-8", "replace"))

@@ -88,7 +88,7 @@ def read_verb(content: bytes) -> HelperVerb | UpdateVerb:
     try:
         name, body = msgspec.msgpack.decode(content, type=tuple[str, msgspec.Raw])
         if name in EARLIER:
-            raise HelperAway(f"{name} is a verb of an earlier version; its agent is asked to ask again.")
+            raise HelperAway(f"{name} is a verb of an earlier version; its agent will retry.")
         if name not in VERBS:
             raise VerbRefused(f"{name[:64]!r} {UNKNOWN}")
         found: Any = msgspec.msgpack.decode(body, type=VERBS[name])
@@ -97,7 +97,7 @@ def read_verb(content: bytes) -> HelperVerb | UpdateVerb:
     except (msgspec.MsgspecError, RecursionError, ValueError) as error:
         raise VerbRefused(f"The verb is malformed: {error}") from error
     if not exact:
-        raise VerbRefused("The verb is malformed: it is not written as it would be here.")
+        raise VerbRefused("The verb is malformed: its encoding is not canonical.")
     return verb
 
 

@@ -34,7 +34,9 @@ def _script_forged(script: ScriptJob | HookScript) -> Problem | None:
         return Problem(Outcome.SIGNATURE_UNCHECKED, f"{error.message} The script was not run.")
     if len(good) >= script.threshold:
         return None
-    sentence = f"Just before its start {len(good)} of {script.threshold} signatures of the script held; it was not run."
+    sentence = (
+        f"Just before its start {len(good)} of {script.threshold} signatures of the script were valid; it was not run."
+    )
     return Problem(Outcome.SIGNATURE_INVALID, sentence)
 
 

@@ -131,7 +131,7 @@ def load(path: str) -> Policy:
     if "times" in values:
         values["times"] = _times(path, values["times"], values.get("time_zone", ""))
     elif "time_zone" in values:
-        raise SettingsError(f"'time_zone' in {path} says nothing without 'times'.")
+        raise SettingsError(f"'time_zone' in {path} has no effect without 'times'.")
     return Policy(**values)
 
 
@@ -158,7 +158,7 @@ def _sorted(words: Collection[str] | None) -> list[str] | None:
 
 
 def _no_operation(operation: str) -> str:
-    return f"The local policy does not allow operations of the kind {operation}; it is for the owner to write so."
+    return f"The local policy does not allow operations of the kind {operation}; only the owner can allow them."
 
 
 def _times(path: str, texts: list[str], zone: str) -> Times:
@@ -189,13 +189,13 @@ def _count(path: str, key: str, value: Any) -> int:
 
 def _text(path: str, key: str, value: Any) -> str:
     if not isinstance(value, str):
-        raise SettingsError(f"'{key}' in {path} must be a text.")
+        raise SettingsError(f"'{key}' in {path} must be a string.")
     return value
 
 
 def _texts(path: str, key: str, value: Any) -> list[str]:
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        raise SettingsError(f"'{key}' in {path} must be a list of texts.")
+        raise SettingsError(f"'{key}' in {path} must be a list of strings.")
     return value
 
 
@@ -208,7 +208,7 @@ def _yes(path: str, key: str, value: Any) -> bool:
 
 def _words(path: str, key: str, value: Any) -> frozenset[str]:
     if not isinstance(value, list) or not all(isinstance(item, str | int) for item in value):
-        raise SettingsError(f"'{key}' in {path} must be a list of texts or numbers.")
+        raise SettingsError(f"'{key}' in {path} must be a list of strings or numbers.")
     words = frozenset(str(item).strip().lower() for item in value)
     shape, example = _SHAPES[key]
     for word in sorted(words):

@@ -70,7 +70,7 @@ class PruneRun:
         """Remove the order's snapshots and summarize. Raises StepFailed, MachineError before any removal."""
         found = access.read(self.directory.parent)
         if found is None:
-            sentence = "No access to the API of Proxmox VE is set up for jobs here, by which snapshots are removed."
+            sentence = "Removing snapshots needs access to the Proxmox VE API, which is not set up for jobs here."
             raise StepFailed(Outcome.NO_PROXMOX, sentence)
         with contextlib.closing(self.connect(found.access)) as api:
             until = self.pace.tick() + self.job.timeout_seconds
@@ -87,7 +87,7 @@ class PruneRun:
                 left = until - self.pace.tick()
                 if left <= 0:
                     raise StepFailed(
-                        Outcome.TIMED_OUT, f"{self.job.timeout_seconds} s were over before this one's turn."
+                        Outcome.TIMED_OUT, f"{self.job.timeout_seconds} s passed before this snapshot's turn."
                     )
                 self._remove(pve, guest, snapshot, max(LEAST, left))
         return self._summary()

@@ -64,7 +64,9 @@ class Session:
                 self.sleep(LONGEST_PAUSE)
             else:
                 stderr = done.stderr.decode("utf-8", "replace").strip()[:300]
-                return None if done.exit_code == 0 else Problem(Outcome.AGENT_ERROR, f"It could not be begun: {stderr}")
+                return (
+                    None if done.exit_code == 0 else Problem(Outcome.AGENT_ERROR, f"It could not be started: {stderr}")
+                )
 
     def follow(self) -> int | Problem:
         """Relay the script's output until it has ended; return its exit code, or why that is not known."""
@@ -84,7 +86,9 @@ class Session:
             if state == ENDED and not news:
                 return self._code()
             if gone_since is not None and now - gone_since > DOUBT:
-                return Problem(Outcome.TARGET_LOST, "The script was cut short, as by a restart of its machine.")
+                return Problem(
+                    Outcome.TARGET_LOST, "The script was interrupted, for example by a restart of its machine."
+                )
             pause = PAUSE if news else min(pause * 1.5, LONGEST_PAUSE)
             if state != ENDED:
                 self.sleep(pause)
@@ -93,7 +97,7 @@ class Session:
         """Relay new output; return the run's state and whether there was any."""
         done = self.inside.sh(LOOK, self.folder, str(self.out), str(self.err), str(PIECE))
         if done.exit_code not in (RUNNING, ENDED, GONE):
-            raise GuestProgramLost(f"A look at the script ended with {done.exit_code}.")
+            raise GuestProgramLost(f"Polling the script failed with exit code {done.exit_code}.")
         for stream, piece in ((self.stdout, done.stdout), (self.stderr, done.stderr)):
             stream.write(piece)
             stream.flush()

@@ -35,7 +35,7 @@ START_UP, SHUT_DOWN = 60, 20
 SHOWN = 200
 LATER = "It is started again as soon as that is possible."
 RUNS_ON = "It was not ended by force. If it still shuts down, it is started again."
-HELD = "Something on it may hold reboots back, as molly-guard or an inhibitor does."
+HELD = "Something on it may block reboots, such as molly-guard or an inhibitor."
 DOWN = "It has not shut down yet, and is not ended by force."
 Run = Callable[..., Done]
 Mark = Callable[..., str]
@@ -103,7 +103,7 @@ class RebootRun:
             try:
                 quorum.demand_spare_votes(Pvesh(self.run, self.environ))
             except ProxmoxError as error:
-                self.problem = f"{error.message} Nothing was begun."
+                self.problem = f"{error.message} Nothing was started."
                 return
         self._begin()
         argv = ["systemctl", "reboot", f"--message=nanny-ops: {_shown(self.job)}"]
@@ -133,7 +133,7 @@ class RebootRun:
             power.reboot(api, guest, timeout=seconds, force=self.job.force, pace=self.pace, begun=begun)
         except ProxmoxError as error:
             if not self._started.exists():
-                self.problem = f"{error.message} Nothing was begun."
+                self.problem = f"{error.message} Nothing was started."
                 return
             note(time.time())  # from now on, a stop by anybody else is intentional
             self.stopped = isinstance(error, GuestLeftStopped)
@@ -163,7 +163,7 @@ class RebootRun:
     def _judge(self, before: str, after: str) -> tuple[Outcome, str]:
         name = "its boot id" if self.job.vmid is None else "the start of its first process"
         if after and after != before:
-            return Outcome.OK, f"It runs anew: {name} is {after} and was {before}."
+            return Outcome.OK, f"It has rebooted: {name} is {after} and was {before}."
         if self.stopped and not after:
             return Outcome.TARGET_STOPPED, self.problem
         if after:

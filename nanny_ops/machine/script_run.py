@@ -45,8 +45,8 @@ UNREACHABLE = (
 #: The reason reported for a script that cannot be stopped because its target does not respond.
 _STANDS_STILL = {Outcome.TIMED_OUT: "The script's time is over", Outcome.CANCELLED: "The order was cancelled"}
 _GOES_ON = (
-    "but the script could not be ended: its target does not answer, as one that a backup has frozen, or keeps it "
-    "alive. When the target goes on, the script does so, until the time limit that it carries."
+    "but the script could not be ended: its target does not answer, for example if a backup has frozen it, "
+    "or keeps the script alive. When the target resumes, so does the script, until its own time limit."
 )
 
 
@@ -185,7 +185,7 @@ class ScriptRun:
             done, call.timeout, stopping.cancel.wished, lambda: problem or self.target.explain(done)
         )
         if outcome is Outcome.TIMED_OUT and stopping.silence.longest > call.timeout / 2:
-            reason += f" It had said nothing for its last {stopping.silence.longest:.0f} s."
+            reason += f" It had printed nothing for its last {stopping.silence.longest:.0f} s."
         try:
             if outcome in (Outcome.TIMED_OUT, Outcome.CANCELLED):
                 self.target.halt(call.job_id)
@@ -217,7 +217,8 @@ class ScriptRun:
             standing = self.target.standing(call.job_id)
             if standing is Standing.GONE:
                 return done, self.target.explain(done) or Problem(
-                    Outcome.TARGET_LOST, "The script was cut short from outside, as by a restart of its container."
+                    Outcome.TARGET_LOST,
+                    "The script was interrupted from outside, for example by a restart of its container.",
                 )
             if standing is Standing.UNHEARD:
                 if problem := self.target.explain(done):
@@ -259,7 +260,7 @@ def judge(done: Done, limit: int, cancelled: bool, explain: Callable[[], Problem
         problem = explain()
         return (problem.outcome, problem.reason) if problem else (_ended(done), _failure(done))
     if done.disk_full:
-        return Outcome.DISK_FULL, "The script ended well, but no space was left for its output."
+        return Outcome.DISK_FULL, "The script succeeded, but no space was left for its output."
     try:
         packages = parse(done.stdout)
     except ValueError as error:

@@ -131,11 +131,11 @@ def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None)
         about = os.fstat(descriptor)
         size = about.st_size
         if not stat.S_ISREG(about.st_mode) or uid not in (None, about.st_uid):
-            raise refusal("The archive is no plain file of the agent's user.", Outcome.REFUSED)
+            raise refusal("The archive is not a regular file owned by the agent's user.", Outcome.REFUSED)
         if size > ARCHIVE_CAP:
             raise refusal(f"An archive of {size} bytes is too large.")
         if free < size * (GROWTH + 1) + RESERVE:
-            sentence = f"{free // 2**20} MiB are free where versions lie, which is too little for two versions."
+            sentence = f"{free // 2**20} MiB are free in the versions directory, which is too little for two versions."
             raise refusal(sentence, Outcome.DISK_FULL)
         left = ARCHIVE_CAP
         while left > 0 and (piece := source.read(PIECE)):
@@ -163,7 +163,7 @@ def _install(
     _run(run, [str(home / "bin/python"), "-I", str(tree / PIP), *PIP_WORDS, *words], versions)
     output = _run(run, [str(home / "bin/nanny-agent"), "--version"], versions)
     if output.split()[-1:] != [version]:
-        raise refusal(f"What was installed calls itself {output!r}, not version {version}.")
+        raise refusal(f"The installed program reports {output!r}, not version {version}.")
     for path in (versions.home(name), home.parent):
         path.chmod(0o755)
     shutil.copyfile(tree / MANIFEST, home / MANIFEST)
@@ -191,7 +191,7 @@ def _unused(versions: Versions, keep: set[str], processes: Path) -> None:
         except OSError:  # it has ended meanwhile
             continue
         if any(mark in line for mark in marks):
-            raise MachineError(f"Process {file.parent.name} still runs from a version that must make room.")
+            raise MachineError(f"Process {file.parent.name} still runs from a version that must be removed.")
 
 
 @contextmanager
@@ -201,7 +201,7 @@ def alone(versions: Versions) -> Iterator[None]:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
-            raise MachineError("Another release is being made ready.") from error
+            raise MachineError("Another release is being installed.") from error
         yield
 
 
@@ -213,7 +213,7 @@ def unpack(archive: Path, folder: Path, most: int = MOST_ENTRIES) -> None:
             for number, entry in enumerate(tar):
                 left -= entry.size
                 if number >= most or left < 0:
-                    raise _refusal("It holds more than a release may.")
+                    raise _refusal("It exceeds the limits of a release.")
                 _extract(tar, entry, folder)
     except (tarfile.TarError, EOFError, ValueError) as error:
         raise _refusal(str(error)) from error
@@ -222,14 +222,14 @@ def unpack(archive: Path, folder: Path, most: int = MOST_ENTRIES) -> None:
 def _extract(tar: tarfile.TarFile, entry: tarfile.TarInfo, folder: Path) -> None:
     path = PurePosixPath(entry.name)
     if path.is_absolute() or ".." in path.parts or not path.parts:
-        raise _refusal(f"The name {entry.name[:100]!r} leads out of it.")
+        raise _refusal(f"The name {entry.name[:100]!r} points outside the archive.")
     target = folder / path
     if entry.isdir():
         target.mkdir(parents=True, exist_ok=True)
         return
     content = tar.extractfile(entry) if entry.isreg() else None
     if content is None:
-        raise _refusal(f"{entry.name[:100]!r} is no plain file.")
+        raise _refusal(f"{entry.name[:100]!r} is not a regular file.")
     target.parent.mkdir(parents=True, exist_ok=True)
     with content, target.open("xb") as file:  # a name that is there twice is an error
         shutil.copyfileobj(content, file)

@@ -65,7 +65,7 @@ class Notice:
             sentence = write(self.directory, seconds, self.now(), prefix)
         except OSError as error:  # the script goes on, and so does its supervisor
             self.log(error)
-            sentence = f"The script had said nothing for {seconds:.0f} s."
+            sentence = f"The script had printed nothing for {seconds:.0f} s."
         self.notes.append(f"stalled: {sentence}")
 
     def over(self) -> None:
@@ -80,9 +80,9 @@ def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> s
     """Record a stall in a job's directory and return its message. Raises OSError."""
     since = clock.stamp(now - timedelta(seconds=seconds))
     last = [line for name in ("stdout", "stderr") for line in _last_lines(directory / f"{prefix}{name}")]
-    suffix = f" Its last words: {' | '.join(last)}" if last else " It has said nothing at all."
+    suffix = f" Its last output: {' | '.join(last)}" if last else " It has printed nothing at all."
     who = f"The script of {prefix.rstrip('.')}" if prefix else "The script"
-    sentence = f"{who} has said nothing since {since}.{suffix}"
+    sentence = f"{who} has printed nothing since {since}.{suffix}"
     (directory / NAME).write_text(sentence)
     return sentence
 

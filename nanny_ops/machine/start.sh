@@ -20,9 +20,9 @@ if [ -e "$trial/to" ] && [ ! -e "$trial/returned" ] && [ ! -e "$trial/confirmed"
     boots=$(cat "$trial/boots" 2>/dev/null)
     case $boots in '' | *[!0-9]*) boots=$limit ;; esac
     if [ "$boots" -ge "$limit" ]; then
-        give_back "The new version was started $limit times and did not reach the control plane; the one before is back."
+        give_back "The new version was started $limit times and did not reach the control plane; the previous one was restored."
     elif ! { printf '%s\n' "$((boots + 1))" >"$trial/.boots" && mv -f "$trial/.boots" "$trial/boots"; }; then
-        give_back "The starts of the new version cannot be counted on this disk; the one before is back."
+        give_back "The starts of the new version cannot be counted on this disk; the previous one was restored."
     fi
 fi
 [ "$#" -eq 0 ] || exec "$prefix/current/bin/nanny-agent" "$@"

@@ -271,7 +271,7 @@ class Supervisor:
     def confess(self, error: BaseException) -> None:
         """Record that this process crashed; the traceback is written afterwards, if there is space."""
         now = clock.stamp(self.now())
-        reason = f"The supervisor of the job broke: {type(error).__name__}: {error}"[:1000]
+        reason = f"The supervisor of the job crashed: {type(error).__name__}: {error}"[:1000]
         result = JobResult(outcome=Outcome.AGENT_ERROR.value, reason=reason, started_at=now, finished_at=now)
         write_result(self.directory, result)
         self._log(error)

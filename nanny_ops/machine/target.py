@@ -272,7 +272,7 @@ class Lxc:
         receive = self._exec("env", f"PATH={STANDARD_PATH}", "sh", "-c", container_scripts.RECEIVE, "sh", *arguments)
         script = call.sealed.read_bytes()
         done = self.run(receive, stdin=script, timeout=ERRAND, env=self.environ, cwd="/", cap=65536)
-        if problem := self._failure(done, "the script could not be brought into a private folder in /var/tmp"):
+        if problem := self._failure(done, "the script could not be copied to a private folder in /var/tmp"):
             return problem
         found = answers(done.stdout)
         if "lacks" in found:
@@ -350,8 +350,8 @@ def folder(job_id: str) -> str:
 
 def interpreter_missing(name: str, where: str) -> Problem:
     """Return the problem that the script's ``#!`` interpreter does not exist."""
-    hint = " Its lines end as on Windows." if name.endswith("\r") else ""
-    return Problem(Outcome.INTERPRETER_MISSING, f"The script wants {name.rstrip()}, which {where} does not have.{hint}")
+    hint = " It has Windows line endings." if name.endswith("\r") else ""
+    return Problem(Outcome.INTERPRETER_MISSING, f"The script needs {name.rstrip()}, which {where} does not have.{hint}")
 
 
 def choose(vmid: int | None, environ: Mapping[str, str], run: Run = run) -> Target:

@@ -45,7 +45,7 @@ def demand_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
         if other.job_id != order.job_id and (reboots_host or other.vmid == order.vmid):
             target = "the host" if other.vmid is None else f"guest {other.vmid}"
             sentence = f"The {_WORK.get(other.kind, 'job')} {other.job_id} of {target} is not over"
-            raise VerbRefused(f"{sentence}; there is one at a time.", outcome=Outcome.BLOCKED.value)
+            raise VerbRefused(f"{sentence}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
 
 
 def recover_lost(jobs_dir: Path, order: Job, recover: Callable[[Path, str], object] = job.recover) -> None:

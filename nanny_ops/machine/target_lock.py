@@ -81,7 +81,7 @@ def _refusal(folder: Path, name: str) -> VerbRefused:
     found = holders(folder)
     what = {MACHINE: "this machine", HOST: "the host"}.get(name, f"guest {name}")
     who = found.get(name) or ", ".join(sorted(set(found.values()))) or "another order"
-    return VerbRefused(f"{who} is at work on {what}; there is one at a time.", outcome=Outcome.BLOCKED.value)
+    return VerbRefused(f"{who} is running on {what}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
 
 
 def holders(folder: Path) -> dict[str, str]:

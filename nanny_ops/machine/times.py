@@ -83,14 +83,14 @@ def _zone(name: str) -> ZoneInfo:
 def _window(text: str) -> Window:
     found = _WINDOW.fullmatch(text)
     if found is None:
-        raise SettingsError(f"'{text}' is no time; write 'mon-fri 22:00-05:00', 'sat,sun' or '01:30-04:00'.")
+        raise SettingsError(f"'{text}' is not a valid time; write 'mon-fri 22:00-05:00', 'sat,sun' or '01:30-04:00'.")
     days = _days(found[1], text) if found[1] else frozenset(range(7))
     clock = [part for part in found.groups()[1:] if part is not None]
     if not clock:
         return Window(days, 0, DAY)
     start, end = _minutes(clock[0], clock[1], text), _minutes(clock[2], clock[3], text)
     if start in {end, DAY}:
-        raise SettingsError(f"'{text}' is no time; for whole days leave out the clock.")
+        raise SettingsError(f"'{text}' is not a valid time; for whole days leave out the hours.")
     return Window(days, start, end if end > start else end + DAY)
 
 
@@ -99,7 +99,7 @@ def _days(text: str, whole: str) -> frozenset[int]:
     for part in text.split(","):
         first, _, last = part.partition("-")
         if first not in DAYS or (last and last not in DAYS):
-            raise SettingsError(f"'{part}' in '{whole}' is no day; days are {', '.join(DAYS)}.")
+            raise SettingsError(f"'{part}' in '{whole}' is not a day; days are {', '.join(DAYS)}.")
         begin, end = DAYS.index(first), DAYS.index(last or first)
         days.update((begin + step) % 7 for step in range((end - begin) % 7 + 1))
     return frozenset(days)
@@ -108,5 +108,5 @@ def _days(text: str, whole: str) -> frozenset[int]:
 def _minutes(hour: str, minute: str, whole: str) -> int:
     found = int(hour) * 60 + int(minute)
     if int(minute) > 59 or found > DAY:
-        raise SettingsError(f"'{hour}:{minute}' in '{whole}' is no time of a day.")
+        raise SettingsError(f"'{hour}:{minute}' in '{whole}' is not a time of day.")
     return found

@@ -21,7 +21,7 @@ VERSIONS, CURRENT = "versions", "current"
 NOTE = "release.json"
 #: Timeout in seconds for querying which package owns a file.
 DEADLINE = 20.0
-NO_VERSIONS = "This agent was not installed from a wheelhouse, so a second one has no place."
+NO_VERSIONS = "This agent was not installed from a wheelhouse, so no second version can be installed."
 Run = Callable[..., Done]
 
 

@@ -57,5 +57,5 @@ FEATURES: dict[str, str] = {
     INVESTIGATION: "investigations",
     RESTART: "restarts of services",
     DRAIN: "node maintenance",
-    QUESTIONS: "nothing; it is told of changes sooner",
+    QUESTIONS: "nothing; changes are reported sooner",
 }

@@ -163,7 +163,7 @@ class Outcome(StrEnum):
     )
     BAD_OUTPUT = (
         "bad_output",
-        "The script succeeded, but its last line is no list of packages.",
+        "The script succeeded, but its last line is not a list of packages.",
         "Correct the script.",
     )
     TARGET_UNKNOWN = (
@@ -183,7 +183,7 @@ class Outcome(StrEnum):
     )
     NO_PROXMOX = (
         "no_proxmox",
-        "The agent's machine is no Proxmox VE node, or its API does not answer.",
+        "The agent's machine is not a Proxmox VE node, or its API does not answer.",
         "Run `nanny-agent status` on the guest's node.",
     )
     NO_GUEST_AGENT = (
@@ -194,7 +194,7 @@ class Outcome(StrEnum):
     DISK_FULL = (
         "disk_full",
         "The target or the agent lacks free space or inodes, or a file system is read-only.",
-        "Make room where the reason says.",
+        "Free the space that the reason names.",
     )
     AGENT_ERROR = (
         "agent_error",

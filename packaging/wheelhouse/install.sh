@@ -37,7 +37,7 @@ while [ $# -gt 0 ]; do
 done
 case $prefix in
     /?*) ;;
-    *) die "--prefix must be a whole path, from / on" ;;
+    *) die "--prefix must be an absolute path" ;;
 esac
 if [ -n "$service" ]; then
     [ "$(id -u)" = 0 ] || die "--service needs root"

@@ -71,10 +71,10 @@ def test_a_question_that_nobody_answers_is_told_while_it_waits_then_ended_and_wh
     until(lambda: "What shall be done?" in site.look(operation["id"])["reason"], "people learn of the silence", 60)
     asked = site.look(operation["id"])
     assert asked["status"] == "running"
-    assert "has said nothing since" in asked["reason"]
+    assert "has printed nothing since" in asked["reason"]
     ended = site.wait_for(operation)
     assert (ended["status"], ended["outcome"]) == ("failed", "timed_out"), ended
-    assert "had said nothing for its last" in ended["reason"]
+    assert "had printed nothing for its last" in ended["reason"]
     assert any("stalled" in note and "What shall be done?" in note for note in ended["report"]["notes"])
     assert processes_naming("9871234") == [], "the child of the package's script lives"
     for mode in ("dry-run", "apply"):

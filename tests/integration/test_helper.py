@@ -223,7 +223,7 @@ def test_another_user_is_refused(folder: Path) -> None:
         done = subprocess.run(argv, capture_output=True, timeout=LONG, text=True, **more)  # type: ignore[call-overload]
         assert (done.stdout, done.stderr) == ("b''\n", "")
         assert "event=peer_refused pid=" in helper.log
-        assert f"uid={other} reason='this user may not ask'" in helper.log
+        assert f"uid={other} reason='this user is not allowed'" in helper.log
 
 
 @pytest.mark.parametrize(
@@ -260,7 +260,7 @@ def test_a_job_is_not_begun_again_when_it_is_over(helper: Helper, tmp_path: Path
     helper.ask(DeleteJob(job_id="op-1"))
     helper.kill()
     helper.start()
-    with pytest.raises(VerbRefused, match="begun before"):
+    with pytest.raises(VerbRefused, match="has already run"):
         helper.ask(StartJob(job=job))
     assert (tmp_path / "runs").read_text() == "ran\n"
 

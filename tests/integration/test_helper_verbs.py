@@ -33,7 +33,7 @@ NOTHING = PruneJob(job_id="r", vmid=101, snapshots=[], timeout_seconds=60)
     ("verb", "word"),
     [
         (StartJob(job=HOST), "kind reboot"),
-        (StartJob(job=NOTHING), "too many or none"),
+        (StartJob(job=NOTHING), "Too many snapshots or none"),
         (GetJob(job_id="../jobs"), "id has"),
         (DeleteJob(job_id="/etc"), "id has"),
         (step("df", scope=Scope(type="container", vmid=-1)), "not the ID"),

@@ -42,7 +42,7 @@ def test_two_jobs_of_one_target_do_not_run_together(tmp_path: Path) -> None:
     blocked, runs = over[0], ({"op-1", "op-2"} - set(over)).pop()
     found = result_of(folder, blocked)
     assert (found.outcome, found.exit_code) == ("blocked", None)
-    assert f"{runs} is at work on the host" in found.reason
+    assert f"{runs} is running on the host" in found.reason
     assert jobs.get_state(folder, runs).phase is JobPhase.RUNNING
     release.touch()
     assert result_of(folder, runs).exit_code == 0

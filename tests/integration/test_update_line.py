@@ -141,7 +141,7 @@ def test_a_line_that_crawls_brings_it_in_one_try_however_long_that_takes(tmp_pat
     [
         (CONTENT[: len(CONTENT) // 2], "ends after"),
         (CONTENT[:100_000] + bytes([CONTENT[100_000] ^ 1]) + CONTENT[100_001:], "SHA-256"),
-        (CONTENT + b"more", "More came"),
+        (CONTENT + b"more", "Received more"),
     ],
     ids=["truncated", "corrupted", "longer"],
 )

@@ -149,7 +149,7 @@ def _argv(record: PatchRecord) -> list[str]:
     except ValueError as error:
         raise Refused(Outcome.REFUSED, f"The script's arguments cannot be split into words: {error}.") from error
     if any("\0" in argument for argument in argv):
-        raise Refused(Outcome.REFUSED, "The script's arguments hold a NUL character.")
+        raise Refused(Outcome.REFUSED, "The script's arguments contain a NUL character.")
     return argv
 
 
@@ -167,7 +167,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
     if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
         return None
     if signed and any(probe.kind == "command" for probe in record.probes):
-        sentence = "Scripts are signed here, and the commands of a probe are not; what they do belongs into a hook."
+        sentence = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
         raise Refused(Outcome.REFUSED, sentence)
     dry = record.mode == "dry-run"
     keep, hours = record.snapshot_keep, record.snapshot_max_age_hours
@@ -189,7 +189,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
 async def _hook(hook: Hook, record: PatchRecord, scripts: Scripts, target: str) -> HookScript:
     script = await scripts.fetch(hook.script_id, hook.script_url, mode=record.mode, target=target)
     if any("\0" in word for word in hook.args):
-        raise Refused(Outcome.REFUSED, "A hook's arguments hold a NUL character.")
+        raise Refused(Outcome.REFUSED, "A hook's arguments contain a NUL character.")
     return HookScript(
         stage=hook.stage,
         script_id=hook.script_id,

@@ -135,7 +135,7 @@ class Update:
             if state.phase is UpdatePhase.CONFIRMED and state.order_id == record.id:
                 return Finding(outcome=Outcome.OK, reason=f"Version {record.version} runs.")
             if state.phase is UpdatePhase.RETURNED and state.order_id == record.id:
-                return Finding(outcome=Outcome.ROLLED_BACK, reason=state.reason or "The version before is back.")
+                return Finding(outcome=Outcome.ROLLED_BACK, reason=state.reason or "The previous version was restored.")
             if state.order_id != record.id:
                 raise Refused(Outcome.UNKNOWN, "Nothing on this machine shows what became of the new version.")
             if state.current != state.target:
@@ -147,7 +147,7 @@ class Update:
                 self._process.restart()
                 await asyncio.Event().wait()  # until this process is ended
             await self._sleep(POLL)
-        raise MachineError("The new version is on trial for a long time.")
+        raise MachineError("The new version is still on trial after the time limit.")
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Report the result. Raises Rejected, Unreachable."""

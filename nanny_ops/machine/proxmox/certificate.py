@@ -135,7 +135,7 @@ def _by_ca(ca_file: str) -> Check:
     except ssl.SSLError:
         raise ProxmoxUnreachable(f"The CA file {ca_file} holds no PEM certificate.") from None
     except FileNotFoundError:
-        hint = "; is it mounted? Look with 'systemctl status pve-cluster'" if ca_file.startswith("/etc/pve/") else ""
+        hint = "; is it mounted? Check with 'systemctl status pve-cluster'" if ca_file.startswith("/etc/pve/") else ""
         raise ProxmoxUnreachable(f"The CA file {ca_file} does not exist{hint}.") from None
     except OSError as error:
         raise ProxmoxUnreachable(

@@ -127,7 +127,7 @@ def translate(status: int, reason: str, path: str, token_id: str, place: str) ->
 def _unanswered(status: int, reason: str, place: str) -> str:
     """Explain why pvedaemon did not respond although pveproxy at ``place`` did."""
     if status > _PROXY_FAILED:
-        return f"the connection from {place} to pvedaemon broke ({reason}); look with 'journalctl --unit pvedaemon'."
+        return f"the connection from {place} to pvedaemon broke ({reason}); check 'journalctl --unit pvedaemon'."
     if "refused" in reason.lower():
         return (
             f"the node is up, but its pvedaemon or pveproxy does not run ({reason}); start them there with "

@@ -293,7 +293,7 @@ def test_an_answer_that_cannot_be_decoded_is_trouble_like_any_other(wrong: Excep
 
 def test_an_answer_nested_like_an_attack_is_a_refusal() -> None:
     answer = Script(httpx.Response(200, content=b"[" * 100_000)).run()
-    with pytest.raises(Rejected, match="cannot be understood"):
+    with pytest.raises(Rejected, match="is invalid"):
         answer.read(dict[str, Any])
     with pytest.raises(Rejected):
         Script(httpx.Response(400, content=b'{"a":' * 100_000)).run()

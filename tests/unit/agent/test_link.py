@@ -294,7 +294,7 @@ def test_why_events_do_not_come_is_told_until_they_do() -> None:
         await Run(plane, subscribed=said.append).until(stream.done)
 
     asyncio.run(go())
-    assert said == ["The stream ended before its greeting.", ""]
+    assert said == ["The stream ended before its connect event.", ""]
 
 
 def test_what_the_control_plane_wants_to_know_is_handed_on() -> None:

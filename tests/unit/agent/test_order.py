@@ -24,6 +24,6 @@ def test_an_undelivered_result_is_not_an_end() -> None:
 
 def test_an_order_that_is_no_record_is_refused_with_what_is_wrong() -> None:
     order = Order(id="reboot-1", kind="reboot", record={"id": 7})
-    with pytest.raises(Refused, match="cannot be understood") as refused:
+    with pytest.raises(Refused, match="is invalid") as refused:
         convert_record(order, RebootRecord)
     assert refused.value.finding.outcome is Outcome.REFUSED

@@ -42,9 +42,9 @@ def test_what_is_meant_for_another_process_is_not_taken(handed_over: int, enviro
 
 def test_only_a_listening_unix_socket_will_do(tmp_path: Path) -> None:
     number = os.open(tmp_path / "file", os.O_CREAT | os.O_RDWR)
-    with pytest.raises(SettingsError, match="no socket"):
+    with pytest.raises(SettingsError, match="not a socket"):
         listener(words(), 7, number)
     os.close(number)
     one, two = socket.socketpair()
-    with two, pytest.raises(SettingsError, match="no unix stream socket"):
+    with two, pytest.raises(SettingsError, match="not a listening unix stream socket"):
         listener(words(), 7, one.detach())

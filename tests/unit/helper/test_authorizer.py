@@ -189,7 +189,7 @@ def test_it_says_by_what_it_judges_and_what_is_missing(tmp_path: Path) -> None:
     found = make(tmp_path, "threshold = 3\n").describe()
     assert found.policy is not None
     assert (len(found.keys), found.keys_from, found.policy.file) == (2, "file", str(tmp_path / "policy.toml"))
-    assert found.problem == "2 keys count, and the policy asks for 3."
+    assert found.problem == "2 keys are trusted, but the policy requires 3."
     (tmp_path / "bare").mkdir()
     bare = make(tmp_path / "bare", None, None).describe()
     assert bare.policy is not None

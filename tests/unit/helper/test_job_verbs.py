@@ -107,7 +107,7 @@ def test_what_was_begun_and_forgotten_is_not_begun_again(tmp_path: Path) -> None
     lie_down(tmp_path, started="")
     assert make(tmp_path, Refusing()).do(DeleteJob(job_id="op-1")).phase is JobPhase.ABSENT
     authorizer = Refusing()
-    with pytest.raises(VerbRefused, match="begun before"):
+    with pytest.raises(VerbRefused, match="has already run"):
         make(tmp_path, authorizer).do(StartJob(job=JOB))
     assert authorizer.asked == 0
 
@@ -126,7 +126,7 @@ def test_the_folder_does_not_grow_without_end(tmp_path: Path, monkeypatch: pytes
 
     monkeypatch.setattr(job_verbs, "MOST_JOBS", 1)
     lie_down(tmp_path, "other")
-    with pytest.raises(DiskFull, match="nobody has fetched"):
+    with pytest.raises(DiskFull, match="have not been collected"):
         make(tmp_path, Willing()).do(StartJob(job=JOB))
 
 
@@ -150,7 +150,7 @@ def test_one_that_is_allowed_is_begun_once_and_never_again(tmp_path: Path, job: 
         jobs.do(StartJob(job=job))
     assert jobs.do(GetJob(job_id=job.job_id)).phase is JobPhase.DONE
     jobs.do(DeleteJob(job_id=job.job_id))
-    with pytest.raises(VerbRefused, match="begun before"):
+    with pytest.raises(VerbRefused, match="has already run"):
         jobs.do(StartJob(job=job))
     with pytest.raises(VerbRefused, match="target 102"):
         jobs.do(StartJob(job=replace(job, job_id="other", vmid=102)))

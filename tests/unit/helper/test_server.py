@@ -153,7 +153,7 @@ def test_there_is_room_for_so_many_and_the_next_is_turned_away(caplog: pytest.Lo
         assert read_reply(heard(near)[HEAD.size :]) == STATE
     thread.join(20)
     assert not thread.is_alive()
-    assert "too many verbs" in caplog.text
+    assert "too many concurrent requests" in caplog.text
 
 
 def test_who_goes_away_ends_nothing(caplog: pytest.LogCaptureFixture) -> None:

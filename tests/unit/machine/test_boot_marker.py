@@ -58,7 +58,7 @@ def test_without_pct_this_is_no_node(root: Path) -> None:
     def run(*_argv: Any, **_how: Any) -> Done:
         raise ProgramMissing("pct")
 
-    with pytest.raises(VerbRefused, match="no Proxmox VE node"):
+    with pytest.raises(VerbRefused, match="not a Proxmox VE node"):
         mark(LXC, 101, run=run, environ={}, root=root)
 
 

@@ -142,7 +142,7 @@ def test_without_access_and_after_its_time_nothing_more_is_begun(bench: Bench) -
     bench.node.before = lambda method, _path: bench.time.sleep(400) if method == "DELETE" else None
     outcome, _, told = bench.run("nanny-1", "nanny-2", seconds=300)
     assert outcome == "partial"
-    assert told["nanny-2"].startswith("left: 300 s were over")
+    assert told["nanny-2"].startswith("left: 300 s passed")
     access.write(bench.folder / "jobs", None)
     (bench.directory / job_store.PARTIAL).unlink()
     assert bench.run("nanny-2")[0] == "no_proxmox"

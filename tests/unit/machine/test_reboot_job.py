@@ -159,7 +159,7 @@ def test_what_would_stay_stopped_is_left_alone(tmp_path: Path, node: GuestNode, 
     result = stage.carry_out()
     assert (result.outcome, stage.begun, stage.programs.orders, stage.pending) == ("blocked", False, [], [])
     assert why in result.reason
-    assert result.reason.endswith("Nothing was begun.")
+    assert result.reason.endswith("Nothing was started.")
 
 
 def test_a_container_is_shut_down_with_the_orders_time_and_started(tmp_path: Path) -> None:

@@ -64,4 +64,4 @@ def test_last_words_are_told_without_secrets_also_where_their_sign_is_cut_off(tm
 def test_a_silence_that_cannot_be_written_down_is_noted_all_the_same(tmp_path: Path) -> None:
     notes, wrong = list[str](), list[BaseException]()
     Notice(tmp_path / "none", notes, log=wrong.append).begun(61)
-    assert (notes, len(wrong)) == (["stalled: The script had said nothing for 61 s."], 1)
+    assert (notes, len(wrong)) == (["stalled: The script had printed nothing for 61 s."], 1)

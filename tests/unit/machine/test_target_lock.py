@@ -18,12 +18,12 @@ def test_two_orders_do_not_share_a_target(tmp_path: Path) -> None:
     jobs = tmp_path / "jobs"
     with for_job(jobs, "one", 101), for_job(jobs, "two", 102), for_job(jobs, "three", None):
         assert holders(folder_of(jobs)) == {"101": "one", "102": "two", "host": "three"}
-        with pytest.raises(VerbRefused, match="one is at work on guest 101") as found, for_job(jobs, "four", 101):
+        with pytest.raises(VerbRefused, match="one is running on guest 101") as found, for_job(jobs, "four", 101):
             pytest.fail("it was taken twice")
         assert found.value.details["outcome"] == "blocked"
-        with pytest.raises(VerbRefused, match="two is at work on guest 102"), for_reboot(jobs, "four", 102):
+        with pytest.raises(VerbRefused, match="two is running on guest 102"), for_reboot(jobs, "four", 102):
             pytest.fail("it was taken twice")
-        with pytest.raises(VerbRefused, match="one, three, two is at work on this machine"):
+        with pytest.raises(VerbRefused, match="one, three, two is running on this machine"):
             for_reboot(jobs, "four", None).__enter__()
     assert holders(folder_of(jobs)) == {}
 
@@ -32,7 +32,7 @@ def test_nothing_begins_beside_a_reboot_of_the_host(tmp_path: Path) -> None:
     jobs = tmp_path / "jobs"
     with for_reboot(jobs, "down", None):
         for vmid in (None, 101):
-            with pytest.raises(VerbRefused, match="down is at work on this machine"), for_job(jobs, "one", vmid):
+            with pytest.raises(VerbRefused, match="down is running on this machine"), for_job(jobs, "one", vmid):
                 pytest.fail("it was begun")
     with for_job(jobs, "one", 101):
         assert holders(folder_of(jobs)) == {"101": "one"}
