@@ -1,4 +1,4 @@
-"""``nanny-ops agent``: which machines are enrolled, and the end of one's trust."""
+"""``nanny-ops agent``: list, show, update, move and revoke agents."""
 
 import sys
 from collections.abc import Mapping
@@ -48,7 +48,7 @@ def show_agent(agent: Name, as_json: AsJson = False) -> None:
 
 
 def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what a person wants to know of an agent; --json has the rest."""
+    """Return the main fields of an agent; --json has the rest."""
     return {
         "agent": agent["hostname"],
         "id": agent["agent_id"],
@@ -68,7 +68,7 @@ def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def allowed(policy: Mapping[str, Any] | None) -> list[str]:
-    """Say in words what a policy narrows; a list that is null allows all of its kind."""
+    """Describe the restrictions of a policy; a list that is null allows everything of its kind."""
     if policy is None:
         return []
     lists = ("operations", "modes", "targets", "scripts", "commands", "times")
@@ -78,7 +78,7 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
 
 
 def rest(agent: Mapping[str, Any]) -> str:
-    """Say why an agent's node rests, until when, and how a person ends that; empty where it does not."""
+    """Describe why and until when an agent's node is paused, and how to resume it; empty if it is not paused."""
     resting = agent.get("resting")
     if not resting:
         return ""
@@ -112,7 +112,7 @@ def move(
         return
     typer.echo(f"{found['hostname']}{' and its cluster' if len(moved.agent_ids) > 1 else ''} belongs to {team} now.")
     sys.stderr.write(
-        f"For playbooks put the key of 'nanny-ops team key {team}' on its machines, and take the old team's away.\n"
+        f"For playbooks put the key of 'nanny-ops team key {team}' on its machines, and remove the old team's.\n"
     )
 
 
@@ -139,7 +139,7 @@ def resume(agent: Name) -> None:
 
 
 def state(agent: Mapping[str, Any]) -> str:
-    """Say shortly how an agent is: ``revoked``, or its health, whether two machines are it, what it cannot read."""
+    """Summarize an agent: ``revoked``, or its health, a duplicate identity, and what it cannot read."""
     if agent["status"] == "revoked":
         return "revoked"
     health: str = agent["health_status"]

@@ -1,4 +1,4 @@
-"""Which agent a person means, who types an id or a host name."""
+"""Find an agent by id or host name."""
 
 from typing import Any
 
@@ -8,9 +8,9 @@ from nanny_ops.errors import Conflict, NotFound
 
 
 def find(client: Client, name: str) -> dict[str, Any]:
-    """Return the agent with this id, else the one that is not revoked and has this host name, else whose id begins so.
+    """Return the agent with this id, else the active one with this host name, else the one with this id prefix.
 
-    Raises NotFound, or Conflict where several have it.
+    Raises NotFound, or Conflict if several match.
     """
     known = client.agents(100_000)
     if exact := [agent for agent in known if agent["agent_id"] == name]:

@@ -44,7 +44,7 @@ def deny(code: Code, yes: Yes = False) -> None:
 
 
 def facts(waiting: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what is known of a machine that waits, with what it only claims marked as such."""
+    """Return the details of a waiting machine; what it reports about itself is marked as claimed."""
     claimed = waiting["claimed"]
     return {
         "code": waiting["user_code"],
@@ -68,5 +68,5 @@ def _name(waiting: Mapping[str, Any]) -> str:
 
 
 def _undecided() -> None:
-    typer.echo("Nothing was decided; the machine goes on waiting.", err=True)
+    typer.echo("Nothing was decided; the machine keeps waiting.", err=True)
     raise typer.Exit(1)

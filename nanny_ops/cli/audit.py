@@ -1,4 +1,4 @@
-"""``nanny-ops audit``: who did what, and whether the log still says what it said."""
+"""``nanny-ops audit``: list, export and verify the audit log."""
 
 import os
 import sys
@@ -23,7 +23,7 @@ COLUMNS: dict[str, Column] = {
     "object": "object",
     "more": Extra("more"),
 }
-#: Exit code of a log that is not what it was.
+#: Exit code if the log was altered.
 BROKEN = 1
 
 
@@ -59,7 +59,7 @@ def verify(
     contains: Annotated[str, typer.Option("--contains", help="Hash, kept elsewhere, that must be in the log.")] = "",
 ) -> None:
     """Verify the hash chain in the local database; name the first altered entry and exit with 1."""
-    # Not at the top: a client's machine has no control plane to load.
+    # Imported here, since the control plane is not installed on clients.
     from nanny_ops.control.app import open_database
     from nanny_ops.control.settings_loader import load
     from nanny_ops.control.store import audit as store
@@ -69,18 +69,18 @@ def verify(
     database = open_database(settings)
     try:
         if not database.read_now(store.is_there):
-            raise SettingsError("This database has no audit log yet; type 'nanny-ops db upgrade'.")
+            raise SettingsError("This database has no audit log yet; run 'nanny-ops db upgrade'.")
         found = database.read_now(lambda tx: store.verify(tx, after))
         known = not contains or database.read_now(lambda tx: store.has_hash(tx, contains.strip().lower()))
     finally:
         database.close()
     if found.wrong:
-        typer.echo(f"Entry {found.seq} {found.wrong}. The {found.rows} before it hold.")
+        typer.echo(f"Entry {found.seq} {found.wrong}. The {found.rows} before it are valid.")
         raise typer.Exit(BROKEN)
     if not known:
-        typer.echo(f"The {found.rows} entries hold together, but none has the hash {contains}.")
+        typer.echo(f"The {found.rows} entries are valid, but none has the hash {contains}.")
         raise typer.Exit(BROKEN)
-    typer.echo(f"{found.rows} entries hold; the last one's hash is {found.last}.")
+    typer.echo(f"{found.rows} entries are valid; the last one's hash is {found.last}.")
 
 
 def _who(entry: dict[str, Any]) -> str:

@@ -1,4 +1,4 @@
-"""Backup and restore of all that a control plane keeps: ``nanny-ops db backup`` and ``db restore``."""
+"""Backup and restore of a control plane's data: ``nanny-ops db backup`` and ``db restore``."""
 
 import os
 import tempfile
@@ -19,7 +19,7 @@ from nanny_ops.protocol.clock import stamp
 
 #: Seconds for PostgreSQL's own programs.
 DEADLINE = 7200.0
-#: Also what a newer release has added: it would hold on to what is replaced, and be in the way of its next upgrade.
+#: Also drop what a newer release has added: it would reference the replaced tables and break its next upgrade.
 ALL_GOES = """SET client_min_messages = warning; DO $$ DECLARE found text; BEGIN
 FOR found IN SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND relispartition IS FALSE
     AND relnamespace = current_schema()::regnamespace AND relowner = current_user::regrole
@@ -28,12 +28,12 @@ FOR found IN SELECT oid::regprocedure FROM pg_proc
     WHERE pronamespace = current_schema()::regnamespace AND proowner = current_user::regrole
     AND NOT EXISTS (SELECT 1 FROM pg_depend WHERE objid = pg_proc.oid AND deptype = 'e')
 LOOP EXECUTE 'DROP ROUTINE ' || found || ' CASCADE'; END LOOP; END $$"""
-#: Name that the file of a replaced database gets, until somebody removes it.
+#: Suffix of a replaced database file, which is kept until a user removes it.
 BEFORE = ".before-restore"
 
 
 def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
-    """Write a backup while the control plane may run, remove the oldest ones; return the new file and what went.
+    """Write a backup, also while the control plane runs, and delete the oldest; return the new and the deleted files.
 
     Raises SettingsError, MachineError.
     """
@@ -51,11 +51,11 @@ def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
 
 
 def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
-    """Put a backup in the place of what is there, which only ``force`` allows; return what it says of itself.
+    """Restore a backup and return its manifest; existing data is replaced only with ``force``.
 
-    Raises SettingsError where the control plane runs, or the backup is damaged or of a newer release.
+    Raises SettingsError if the control plane is running, or the backup is damaged or from a newer release.
     """
-    bind(settings).close()  # taken where a control plane still serves
+    bind(settings).close()  # the port is in use if a control plane is still running
     settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".restoring-", dir=settings.data_dir) as scratch:
         tree = Path(scratch)
@@ -100,8 +100,8 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
     present = data_dir / DATABASE["sqlite"]
     if present.exists():
         if not force:
-            raise SettingsError(f"{present} is there already; --force replaces it and keeps it as *{BEFORE}.")
-        # By a copy, which has what is in the log beside the file.
+            raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
+        # Copy it, so that the write-ahead log is included.
         kept = present.with_name(present.name + BEFORE)
         kept.unlink(missing_ok=True)
         copy_sqlite(present, kept)
@@ -112,7 +112,9 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
 
 def _restore_postgres(settings: Settings, dump: Path, *, force: bool) -> None:
     if _revision(settings) and not force:
-        raise SettingsError("The database has tables already; --force replaces them and all that its user has there.")
+        raise SettingsError(
+            "The database has tables already; --force replaces them and everything else that its user owns there."
+        )
     script = dump.with_name("postgresql.sql")
     _postgres(settings, ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)])
     whole = ["--no-psqlrc", "--quiet", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]

@@ -23,13 +23,13 @@ app = Noun("Make and show its certificate.")
 DIRECTORY = Path("/etc/nanny-ops/tls")
 #: Mode of the key that the service reads.
 GROUP_READS = 0o640
-#: Seconds for a restart of the control plane, which lets requests end.
+#: Seconds for a restart of the control plane, which waits for open requests.
 RESTART_DEADLINE = 120.0
 
 
 @app.callback()
 def certificate() -> None:
-    """Look after the control plane's own certificate."""
+    """Manage the control plane's own certificate."""
 
 
 @app.command("make")
@@ -74,11 +74,11 @@ class Shelf:
     """A directory with an authority (``ca.pem``, ``ca-key.pem``) and its certificate (``cert.pem``, ``key.pem``)."""
 
     directory: Path
-    #: May read ``key.pem``; one that is not there leaves it to the owner alone.
+    #: The group that may read ``key.pem``; if it does not exist, only the owner can.
     group: str
 
     def renew(self, names: Sequence[str], at: datetime, *, dry_run: bool = False) -> list[str]:
-        """Create what is missing or due, and list it; without names those of the present certificate stay.
+        """Create what is missing or due, and list it; without names those of the current certificate are kept.
 
         Raises SettingsError, ValidationFailed.
         """
@@ -86,23 +86,23 @@ class Shelf:
         authority = self._read("ca.pem", "ca-key.pem")
         if authority is None and (self.directory / "ca.pem").exists():
             raise SettingsError(
-                f"{self.directory}/ca-key.pem is missing. Bring it back; or remove ca.pem for a new authority, which "
+                f"{self.directory}/ca-key.pem is missing. Restore it, or remove ca.pem for a new authority, which "
                 "all agents must then be given."
             )
         if authority is None:
             authority = service.make_authority(at)
-            messages.append("A new authority is made; whoever trusts this control plane needs its ca.pem.")
+            messages.append("A new authority is created; all clients of this control plane need its ca.pem.")
             if not dry_run:
                 self._write("ca-key.pem", authority.key, 0o600)
                 self._write("ca.pem", authority.certificate, 0o644)
         problem = self._trouble(authority, names, at)
         if problem:
-            messages.append(f"The certificate is made anew: {problem}.")
+            messages.append(f"The certificate is reissued: {problem}.")
             if not dry_run:
                 present = self._read("cert.pem", "key.pem")
                 fresh = service.issue(authority, names or service.names_of(present.certificate if present else b""), at)
                 self._write("key.pem", fresh.key, GROUP_READS)
-                # The authority travels along, so that who confirms a fingerprint can trust it beyond this certificate.
+                # Include the authority, so that a user who confirms the fingerprint can also trust later certificates.
                 self._write("cert.pem", fresh.certificate + authority.certificate, 0o644)
         return messages
 
@@ -110,10 +110,10 @@ class Shelf:
         present = self._read("cert.pem", "key.pem")
         if present is None:
             if not names:
-                raise SettingsError(f"There is no certificate in {self.directory} yet; say --name.")
+                raise SettingsError(f"There is no certificate in {self.directory} yet; give --name.")
             return "there is none yet"
         if not service.matches(present):
-            return "its key is another one's"
+            return "its key does not match"
         wanted = names or service.names_of(present.certificate)
         return service.get_renewal_reason(authority.certificate, present.certificate, wanted, at)
 
@@ -141,4 +141,4 @@ class Shelf:
         try:
             return grp.getgrnam(self.group).gr_gid
         except KeyError:
-            raise SettingsError(f"There is no group '{self.group}'; say --group.") from None
+            raise SettingsError(f"There is no group '{self.group}'; give --group.") from None

@@ -1,4 +1,4 @@
-"""Options that take one of a few values: help names them, completion offers them, a refusal lists them."""
+"""Options that take one of a few values: help names them, completion offers them, errors list them."""
 
 from collections.abc import Iterable
 from typing import Annotated, Any

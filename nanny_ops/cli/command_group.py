@@ -1,4 +1,4 @@
-"""What all commands of ``nanny-ops`` share: short help, ``--wide`` beside ``--json``, a word where nothing is found."""
+"""Shared by all commands of ``nanny-ops``: short help, ``--wide`` beside ``--json``, hints for empty lists."""
 
 import copy
 import re
@@ -20,7 +20,7 @@ WIDE, WHOLE = "--wide", "--help-all"
 MANNER = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
 #: Flags that widen a list, by their names on the command line.
 WIDER = frozenset({"--all", "--gone"})
-#: What a list holds, where that is not the noun with an s.
+#: What a list contains, if that is not the plural of its noun.
 MANY = {
     "nanny-ops audit list": "entries",
     "nanny-ops chat list": "conversations",
@@ -43,14 +43,14 @@ MANY = {
 class Noun(typer.Typer):
     """The commands of a noun."""
 
-    def __init__(self, help: str = "", **given: Any) -> None:  # noqa: A002  typer calls it so
-        """Take the sentence that says what the noun is."""
+    def __init__(self, help: str = "", **given: Any) -> None:  # noqa: A002  typer's name
+        """Take the help text of the noun."""
         super().__init__(
             help=help or None, **{"cls": NounGroup, "no_args_is_help": True, "add_completion": False, **given}
         )
 
     def command(self, name: str | None = None, **given: Any) -> Callable[[Any], Any]:
-        """Make a function a command."""
+        """Register a function as a command."""
         return super().command(name, **{"cls": NounCommand, **given})
 
 
@@ -76,12 +76,12 @@ class NounCommand(TyperCommand):
         """Take what typer has read from a function, and add what all commands have."""
         params = list(params or [])
         if shown := next((param for param in params if "--json" in param.opts), None):
-            text = "Show every column, on one line a row."
+            text = "Show every column, one line per row."
             params.insert(params.index(shown), _flag(shown, WIDE, text, _remember))
         super().__init__(name, params=params, **given)
 
     def get_params(self, ctx: Any) -> list[Any]:
-        """Return all options, with one for the whole help where there are groups of them."""
+        """Return all options, plus one for the full help if the command has groups of options."""
         params = super().get_params(ctx)
         if any(getattr(param, "rich_help_panel", None) for param in self.params):
             params.append(_flag(params[-1], WHOLE, "", self._print_full_help))
@@ -103,7 +103,7 @@ class NounCommand(TyperCommand):
             _write_names(groups, formatter)
 
     def invoke(self, ctx: Any) -> Any:
-        """Run the command; its tables know what was typed."""
+        """Run the command, and make its options available to its tables."""
         names = cache(_names)
         view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: nothing(ctx))
         token = VIEW.set(view)
@@ -120,7 +120,7 @@ class NounCommand(TyperCommand):
 
 
 def nothing(ctx: Any) -> str:
-    """Say that a list is empty, by which options, and what would widen it."""
+    """Return the message for an empty list: the filters in use, and how to widen the search."""
     from nanny_ops.cli import credential  # help needs no client
 
     path = ctx.command_path
@@ -155,7 +155,7 @@ def _typed(option: Any, value: Any) -> str:
 
 
 def _flag(like: Any, name: str, text: str, callback: Callable[..., None]) -> Any:
-    """Return a flag as typer has made another one; the function of the command does not get it."""
+    """Return a flag modelled on one that typer has built; it is not passed to the command's function."""
     made = copy.copy(like)
     made.name, made.opts, made.help = name.strip("-").replace("-", "_"), [name], text
     made.callback, made.expose_value, made.rich_help_panel = callback, False, None
@@ -167,7 +167,7 @@ def _remember(ctx: Any, _param: Any, value: bool) -> None:
 
 
 def _groups(params: list[Any]) -> dict[str, list[Any]]:
-    """Return arguments, common options and the others, by the headings that they stand under."""
+    """Return arguments, common options and the others, grouped by heading."""
     if WHOLE in params[-1].opts:  # its line mentions --help, too
         params = [param for param in params if "--help" not in param.opts]
     found: dict[str, list[Any]] = {}
@@ -197,7 +197,7 @@ def _write_names(groups: dict[str, list[Any]], formatter: Any) -> None:
 
 
 def entry(param: Any, ctx: Any) -> tuple[str, str]:
-    """Return how a parameter is typed, and what it does."""
+    """Return a parameter's syntax and its help text."""
     _, text = param.get_help_record(ctx)
     text = re.sub(r"; x>=\d+| *\[x>=\d+\]", "", re.sub(r"([\d.]+)<=x<=([\d.]+)", r"\1 to \2", text))
     if param.param_type_name == "argument":

@@ -1,6 +1,6 @@
-"""What the shell completes after a command: names and ids, which the control plane is asked for.
+"""Shell completion of names and ids, which are fetched from the control plane.
 
-A person waits for the answer at the prompt, so it comes within a second or not at all, and nothing is ever said of why.
+The user waits at the prompt, so completions come within a second or not at all, and errors are never shown.
 """
 
 import contextlib
@@ -13,7 +13,7 @@ from typing import Any
 from nanny_ops.cli import shell
 from nanny_ops.errors import NannyError
 
-#: Seconds for the answer, and rows that are looked at.
+#: Timeout in seconds, and maximum number of rows.
 DEADLINE, MOST = 1.0, 1000
 
 
@@ -24,7 +24,7 @@ class Source:
     path: str
     names: tuple[str, ...]
     about: tuple[str, ...] = ()
-    #: Filter of the API that takes the beginning of a name or id.
+    #: The API's filter for a prefix of a name or id.
     narrowed_by: str = ""
 
 
@@ -90,12 +90,12 @@ ARGUMENTS: Mapping[str, Source] = {
 
 
 def is_asked() -> bool:
-    """Return whether the shell wants to know how a line may go on."""
+    """Return whether the shell has requested completions."""
     return shell.ASKED in os.environ
 
 
 def answer(command: Any, line: str) -> str:
-    """Return how a line may go on, as the shell that asks reads it; nothing where that is not known."""
+    """Return the completions in the format of the calling shell; empty if there are none."""
     from typer._click.shell_completion import split_arg_string
     from typer._completion_classes import BashComplete
 
@@ -108,7 +108,7 @@ def answer(command: Any, line: str) -> str:
 
 
 def items(options: Mapping[str, str], incomplete: str) -> list[Any]:
-    """Return values with a few words about each, those that begin so."""
+    """Return the values with this prefix, each with a short description."""
     from typer._click.shell_completion import CompletionItem
 
     return [CompletionItem(value, help=about) for value, about in options.items() if value.startswith(incomplete)]
@@ -116,7 +116,7 @@ def items(options: Mapping[str, str], incomplete: str) -> list[Any]:
 
 @dataclass(frozen=True)
 class File:
-    """Stands for the names of files, which the shell knows itself."""
+    """Marks a parameter that takes file names, which the shell completes itself."""
 
     type: str = "file"
 
@@ -129,7 +129,7 @@ class Values:
         self._param, self._own = param, param.shell_complete
 
     def __call__(self, ctx: Any, incomplete: str) -> list[Any]:
-        """Return what may stand there, with a few words about each."""
+        """Return the possible values, each with a short description."""
         source = source_of(self._param, ctx.command_path.split()[1:])
         if source is not None:
             return items(ask(source, incomplete), incomplete)
@@ -147,7 +147,7 @@ def source_of(param: Any, words: list[str]) -> Source | None:
 
 
 def ask(source: Source, incomplete: str) -> dict[str, str]:
-    """Return the values that begin so, each once; none where the control plane does not answer in time."""
+    """Return the distinct values with this prefix; none if the control plane does not answer in time."""
     found: list[dict[str, Any]] = []
     asking = threading.Thread(target=_fetch, args=(source, incomplete, found), daemon=True)
     asking.start()
@@ -156,9 +156,9 @@ def ask(source: Source, incomplete: str) -> dict[str, str]:
 
 
 def values(source: Source, rows: list[dict[str, Any]], incomplete: str) -> dict[str, str]:
-    """Return each value that begins so with a few words about it.
+    """Return each value with this prefix, with a short description.
 
-    Of the keys by which things are called the first one counts that fits.
+    For each object the first of its keys that matches is used.
     """
     options: dict[str, str] = {}
     for name in source.names:
@@ -182,4 +182,4 @@ def _fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None
         connect() as client,
     ):
         for row in client.rows(source.path, MOST, **narrowed):
-            found.append(row)  # noqa: PERF402  what has come by the deadline is shown
+            found.append(row)  # noqa: PERF402  what has arrived by the deadline is shown

@@ -1,4 +1,4 @@
-"""Who asks, and where: the environment first, else the session that ``nanny-ops login`` has begun."""
+"""The URL and token to use: from the environment, else from the session of ``nanny-ops login``."""
 
 import os
 from collections.abc import Mapping
@@ -21,7 +21,7 @@ def file(environ: Mapping[str, str]) -> Path:
 
 
 def store(environ: Mapping[str, str], credential: Credential) -> Path:
-    """Write the token file, mode 0600, whole or not at all; return its path."""
+    """Write the token file atomically with mode 0600; return its path."""
     path = file(environ)
     login_file.write(path, credential)
     return path
@@ -40,16 +40,14 @@ def find(environ: Mapping[str, str]) -> Credential:
     if kept is None:
         raise NotSignedIn
     if url and url.rstrip("/") != kept.url.rstrip("/"):
-        raise NotSignedIn(
-            f"Nobody is signed in to {url}, but to {kept.url}; run 'nanny-ops login', or unset NANNY_URL."
-        )
+        raise NotSignedIn(f"You are signed in to {kept.url}, not to {url}; run 'nanny-ops login', or unset NANNY_URL.")
     return replace(kept, team=chosen or kept.team)
 
 
 def connect(*, everywhere: bool = False) -> Client:
     """Return a client for the person who is signed in; close it after use. Raises SettingsError.
 
-    With ``everywhere`` for all of their teams, although one was chosen.
+    With ``everywhere`` it covers all of their teams, even if one was chosen.
     """
     credential = find(os.environ)
     return Client(

@@ -1,4 +1,4 @@
-"""The database's own commands."""
+"""``nanny-ops db``: upgrade, back up and restore the database."""
 
 import os
 from pathlib import Path
@@ -18,7 +18,7 @@ app = Noun("Upgrade, back up and restore its database.")
 
 @app.callback()
 def database() -> None:
-    """Look after the control plane's database."""
+    """Manage the control plane's database."""
 
 
 @app.command("upgrade")
@@ -40,7 +40,7 @@ def upgrade() -> None:
 def backup() -> None:
     """Back up all data to backup_dir and delete old backups; the control plane may keep running."""
     made, gone = copies.make(load(os.environ, {}), now())
-    typer.echo(f"{made} ({made.stat().st_size} bytes)" + (f"; {len(gone)} old ones went" if gone else ""))
+    typer.echo(f"{made} ({made.stat().st_size} bytes)" + (f"; {len(gone)} old ones deleted" if gone else ""))
 
 
 @app.command("restore")
@@ -50,4 +50,4 @@ def restore(
 ) -> None:
     """Restore database, keys and outputs from a backup; stop the control plane first."""
     restored = copies.restore(load(os.environ, {}), file, force=force)
-    typer.echo(f"What was kept on {restored.made_at} by release {restored.version} is here again.")
+    typer.echo(f"Restored the backup made on {restored.made_at} by release {restored.version}.")

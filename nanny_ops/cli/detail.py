@@ -1,4 +1,4 @@
-"""One thing with everything that is known of it, and how well."""
+"""The detail view of one object: all its data, and the quality of that data."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,9 +10,9 @@ from nanny_ops.protocol.units import percent, release, share, size
 
 #: Fields that have their own section, or that another field shows in readable form.
 APART = ("known", "reported", "usage", "trouble", "freshness_seconds", "online", "cluster", "agent_id")
-#: Names of fields where people say it otherwise.
+#: Display names of fields.
 CALLED = {"cluster_name": "cluster", "agent_hostname": "reported by", "state_since": "since", "upkeep": "updates"}
-#: Instants that a person wants as ages.
+#: Timestamps that are shown as ages.
 AGES = frozenset(
     {"updated_at", "created_at", "state_since", "unknown_since", "moved_at", "gone_at", "full_since", "started_at"}
 )
@@ -46,12 +46,12 @@ def _reported(record: Mapping[str, Any]) -> None:
 
 
 def _known(lines: list[dict[str, Any]]) -> None:
-    """Print how well each part is known; in a window only those that are not as they should be."""
+    """Print the quality of each section; on a terminal only of those with a problem."""
     short = is_window() and not is_wide()
     visible = [line for line in lines if line["state"] != "ok"] if short else lines
     if visible:
         print()
-        show(visible, KNOWN, as_json=False, title="Not known as it is now" if short else "How well it is known")
+        show(visible, KNOWN, as_json=False, title="Missing or outdated data" if short else "Data quality")
 
 
 def _is_table(value: Any) -> bool:
@@ -69,7 +69,7 @@ def _written(key: str, value: Any) -> Any:
 
 
 def _is_said(row: Mapping[str, Any], key: str) -> bool:
-    """Return whether another field says the same to a person."""
+    """Return whether another field shows the same information."""
     return key == "last_status" and row[key] == row.get("status")
 
 

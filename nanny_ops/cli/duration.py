@@ -1,4 +1,4 @@
-"""Lengths of time as people type them."""
+"""Parse durations."""
 
 import re
 

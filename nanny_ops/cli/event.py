@@ -1,4 +1,4 @@
-"""``nanny-ops event``: what has happened in the fleet."""
+"""``nanny-ops event``: list and follow fleet events."""
 
 from collections.abc import Callable
 from functools import cache
@@ -13,7 +13,7 @@ from nanny_ops.cli.table import AsJson, Column, Extra, Limit, moment, show
 from nanny_ops.cli.value_format import label, written
 
 app = Noun("Changes in the fleet.")
-#: Events that one look at what has come meanwhile may find.
+#: Maximum number of new events per poll.
 MOST = 10_000
 COLUMNS: dict[str, Column] = {
     "when (UTC)": ("at", moment),

@@ -87,7 +87,7 @@ def remove(exception: Key) -> None:
 
 
 def print_affected_orders(changed: PackageException, does: str) -> None:
-    """Say on stderr which orders a change reaches: those that wait, and not those that have begun."""
+    """Print to stderr which orders a change affects: waiting ones, but not those that have started."""
     if changed.reaches:
         number = "1 order that waits" if changed.reaches == 1 else f"each of {changed.reaches} orders that wait"
         print(f"It counts at once: {number} {does} {changed.package}.", file=sys.stderr)

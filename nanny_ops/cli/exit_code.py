@@ -21,9 +21,9 @@ from nanny_ops.errors import (
 )
 
 DONE, FAILED, USAGE, NO_IDENTITY, REFUSED, INTERRUPTED = 0, 1, 2, 3, 6, 130
-#: Only of ``nanny-ops patch run``: no target fits the selection.
+#: Only of ``nanny-ops patch run``: no target matches the selection.
 NOTHING_FITS = 4
-#: The first kind of error that fits counts; everything else is FAILED.
+#: The first matching kind of error applies; everything else is FAILED.
 Codes = tuple[tuple[type[NannyError], int], ...]
 OPERATOR: Codes = (
     (NotSignedIn, NO_IDENTITY),

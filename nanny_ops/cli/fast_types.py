@@ -1,4 +1,4 @@
-"""Values of a command line that start fast: no library is loaded to take a text for a text."""
+"""Fast parsing of command-line values: no library is loaded for values that need no conversion."""
 
 from typing import Any
 
@@ -6,19 +6,19 @@ from nanny_ops.cli import completion
 
 
 class Quick:
-    """Takes values that need no conversion as they are; for others pydantic is loaded, which takes 0.2 s."""
+    """Passes simple values through; for others pydantic is loaded, which takes 0.2 s."""
 
     def __init__(self, param: Any) -> None:
-        """Take a parameter whose values this is for."""
+        """Take the parameter whose values to convert."""
         self._kind, self._info = param.type_descriptor.annotation, param.type_descriptor.parameter_info
         self._thorough = param.get_runtime_param
 
     def itself(self) -> "Quick":
-        """Return what converts values, as Typer asks for it."""
+        """Return the converter, as Typer expects."""
         return self
 
     def coerce(self, value: Any, param: Any, ctx: Any) -> Any:
-        """Return a value as its command wants it. Raises BadParameter."""
+        """Return a value converted for its command. Raises BadParameter."""
         many = param.multiple or param.nargs == -1
         if value is None:
             return () if many else None
@@ -41,7 +41,7 @@ class Quick:
 
 
 def quicken(params: list[Any]) -> list[Any]:
-    """Return parameters of Typer with quick values, and with completion from the control plane where a shell asks."""
+    """Return parameters of Typer with fast conversion, and with completion from the control plane if a shell asks."""
     for param in params:
         if not isinstance(getattr(param.get_runtime_param, "__self__", None), Quick):
             param.get_runtime_param = Quick(param).itself

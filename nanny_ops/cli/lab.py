@@ -1,4 +1,4 @@
-"""``nanny-ops lab``: a pretended Proxmox VE cluster in the foreground, and cleaning up after one that was killed."""
+"""``nanny-ops lab``: run a simulated Proxmox VE cluster in the foreground, and clean up after a killed one."""
 
 import json
 import os
@@ -25,7 +25,7 @@ DEFAULT_REAL = 2
 
 
 class _Interrupted(BaseException):
-    """A person or a supervisor ends the lab while it is being opened."""
+    """A user or a supervisor has stopped the lab while it was starting."""
 
 
 @app.command()
@@ -98,7 +98,7 @@ def _how_many_real(wanted: int, guests: int) -> int:
 
 def _for_a_person(lab: Lab) -> str:
     found = lab.announcement()
-    lines = [f"Proxmox VE {lab.plan.version} (pretended) at {found['url']}", f"  CA     {found['ca_file']}"]
+    lines = [f"Proxmox VE {lab.plan.version} (simulated) at {found['url']}", f"  CA     {found['ca_file']}"]
     lines.append(f"  token  {found['token_id']}={found['token_secret']}")
     lines += [f"  node   {node['name']}  {node['url']}  pct in {node['bin_dir']}" for node in found["nodes"]]
     lines += [f"  guest  {g['vmid']}  {g['kind']:5}{g['node']:8}{g['name']:12}{g['behind']}" for g in found["guests"]]

@@ -1,4 +1,4 @@
-"""Where the installed programs begin; one whose libraries are missing says what to install."""
+"""Entry points of the installed programs; if a library is missing, they say what to install."""
 
 import importlib
 import sys

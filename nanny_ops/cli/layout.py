@@ -1,11 +1,11 @@
-"""Cells in columns: as wide as they are for programs, within a window for people, with no word broken in two."""
+"""Column layout: full width for programs, fitted to the terminal for users, without breaking words."""
 
 import re
 from collections.abc import Sequence
 
 from rich.cells import cell_len
 
-#: Between two columns; within a cell there is never more than one space, so that this parts them.
+#: The column separator; a cell never contains two spaces in a row, so it is unambiguous.
 GAP = "  "
 #: Columns up to the first width are never folded: an age stays on one line. Wider ones are folded down to the second.
 WHOLE, LEAST = 24, 16
@@ -17,7 +17,7 @@ def natural(table: Sequence[Sequence[str]]) -> list[int]:
 
 
 def fitted(table: Sequence[Sequence[str]], room: int) -> list[int]:
-    """Return the widths of the columns that fit into a window, from the left; the first is there in any case.
+    """Return the widths of the columns that fit into a window, from the left; the first is always included.
 
     Long texts are folded before a column is left out, and the first column never is.
     """
@@ -46,7 +46,7 @@ def lines(row: Sequence[str], widths: Sequence[int]) -> list[str]:
 
 
 def fold(text: str, width: int) -> list[str]:
-    """Break a text between words; what is longer than the line and no word, such as ``a=1,b=2``, behind its marks."""
+    """Wrap a text between words; a long token such as ``a=1,b=2`` is broken after its punctuation."""
     if cell_len(text) <= width:
         return [text]
     found = [""]

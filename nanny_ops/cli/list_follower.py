@@ -1,4 +1,4 @@
-"""Following a list or a log of the fleet: the same request again and again, until Ctrl-C."""
+"""Follow a list or a log of the fleet by polling until Ctrl-C."""
 
 import sys
 import time
@@ -23,7 +23,7 @@ def follow(
     sleep: Callable[[float], None] = time.sleep,
     on_terminal: bool | None = None,
 ) -> None:
-    """Draw the list again and again on a terminal; in a pipe only when more than its age has changed."""
+    """Redraw the list at each poll on a terminal; in a pipe only when more than its age has changed."""
     terminal = sys.stdout.isatty() if on_terminal is None else on_terminal
     drawn: Rows | None = None
     try:
@@ -47,7 +47,7 @@ def tail(
     *,
     sleep: Callable[[float], None] = time.sleep,
 ) -> None:
-    """Draw rows, oldest first, then those behind the last one, until Ctrl-C; ``fetch`` returns the newest first."""
+    """Draw rows, oldest first, then new ones, until Ctrl-C; ``fetch`` returns the newest first."""
     seen = 0
     try:
         while True:

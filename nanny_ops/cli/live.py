@@ -1,4 +1,4 @@
-"""Orders and playbook runs on the terminal while they go on: bars, lines in a pipe, or lines of JSON."""
+"""Live view of orders and playbook runs: progress bars, plain lines in a pipe, or JSON lines."""
 
 import json
 import sys
@@ -18,23 +18,22 @@ from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.progress import Meter
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
-#: How the lines begin that scripts write for programs: notes, and the list of packages.
+#: Prefixes of the machine-readable lines that scripts print: notes, and the package list.
 FOR_PROGRAMS = ("nanny-note {", '[{"name":', "[]")
-#: Characters of a line that has not ended which are kept, bars of a batch that are shown at once, and the exit code
-#: after Ctrl-C, as shells have it.
+#: Maximum characters kept of an unfinished line, maximum bars shown for a batch, and the shell's exit code for Ctrl-C.
 LONGEST_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
 Stream = Callable[[Callable[[str, float], None]], Iterable[tuple[str, dict[str, Any]]]]
 
 
 class Lines:
-    """Takes a script's output in pieces and gives whole lines, without those that it writes for programs."""
+    """Splits chunks of a script's output into lines, and drops the machine-readable ones."""
 
     def __init__(self) -> None:
         """Begin at the start of a line."""
         self._rest = ""
 
     def feed(self, text: str) -> Iterator[str]:
-        """Yield what is whole by now; the beginning of a line waits for its end."""
+        """Yield the complete lines; buffer the rest."""
         *lines, self._rest = (self._rest + text).split("\n")
         yield from (printable(line) for line in lines if not line.startswith(FOR_PROGRAMS))
         if len(self._rest) > LONGEST_LINE:
@@ -42,14 +41,14 @@ class Lines:
             yield printable(line)
 
     def end(self) -> Iterator[str]:
-        """Yield a last line without an end."""
+        """Yield a last line that has no newline."""
         if self._rest:
             yield from self.feed("\n")
 
 
 @dataclass
 class Followed:
-    """One order, and how far it has come."""
+    """One order and its progress."""
 
     name: str
     meter: Meter
@@ -88,7 +87,7 @@ class Live:
         self._whole: TaskID | None = None
 
     def show(self, events: Iterable[tuple[str, dict[str, Any]]]) -> None:
-        """Show all that comes, up to the end."""
+        """Show all events until the stream ends."""
         with self._bars:
             if len(self._orders) > 1:
                 self._whole = self._bars.add_task("all", total=len(self._orders), state="")
@@ -98,11 +97,11 @@ class Live:
                 self._print(order, (line for lines in order.outputs.values() for line in lines.end()))
 
     def lost(self, why: str, seconds: float) -> None:
-        """Say that the connection broke and is tried again."""
-        self.say(f"The connection is lost ({why}); it is tried again in {seconds:.0f} s and goes on where it was.")
+        """Report that the connection was lost and will be retried."""
+        self.say(f"The connection is lost ({why}); resuming in {seconds:.0f} s.")
 
     def say(self, line: str) -> None:
-        """Write a line for people, above the bars."""
+        """Print a message above the bars."""
         if not self._bars.disable:
             self._console.print(Text(printable(line)), soft_wrap=True)
         else:
@@ -141,7 +140,7 @@ class Live:
         followed.outcome = data["outcome"]
         if data["status"] != "pending":
             self._begun.add(data["operation_id"])
-        silent = "nothing is heard of its agent" if data["silent_since"] else ""
+        silent = "its agent is silent" if data["silent_since"] else ""
         words = [
             shortened(data["operation_id"]),
             followed.name,
@@ -192,7 +191,7 @@ class Live:
 
 
 def playbook_line(event: Mapping[str, Any]) -> str:
-    """Write an event of a playbook run as a person reads it."""
+    """Format an event of a playbook run."""
     kind = event["kind"]
     if kind == "play":
         text = f"PLAY {event['play']}"
@@ -212,9 +211,9 @@ def playbook_line(event: Mapping[str, Any]) -> str:
 
 
 def follow(client: Client, noun: StreamNoun, key: str, live: Live, *, again: str, cancel: str) -> None:
-    """Show events to the last one. Ctrl-C changes nothing there and prints how to go on and how to cancel."""
+    """Show events until the end. Ctrl-C leaves the order running, and prints how to follow or cancel it."""
     try:
         live.show(client.watch(noun, key, live.lost))
     except KeyboardInterrupt:
-        live.say(f"{key} goes on without you. '{again}' shows it again; '{cancel}' takes it back.")
+        live.say(f"{key} keeps running. '{again}' shows it again; '{cancel}' cancels it.")
         raise typer.Exit(INTERRUPTED) from None

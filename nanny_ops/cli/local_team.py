@@ -1,4 +1,4 @@
-"""Teams in the local database, for whoever may read its directory: also before the first ``serve``."""
+"""Manage teams directly in the local database, also before the first ``serve``; needs access to its directory."""
 
 from nanny_ops.cli.local_user import LocalUsers
 from nanny_ops.control.services import account, team_key
@@ -18,7 +18,7 @@ class LocalTeams(LocalUsers):
         return self.within(lambda tx: service.page(tx, account.local(tx), limit, 0, name)[0])
 
     def team(self, team: str) -> TeamDetail:
-        """Show a team with how much belongs to it. Raises NotFound."""
+        """Show a team with counts of its content. Raises NotFound."""
 
         def step(tx: Tx) -> TeamDetail:
             who = account.local(tx)
@@ -55,16 +55,16 @@ class LocalTeams(LocalUsers):
         return self.within(step)
 
     def members(self, team: str, limit: int) -> list[Member]:
-        """List who is in a team. Raises NotFound."""
+        """List the members of a team. Raises NotFound."""
         return self.within(lambda tx: service.members(tx, account.local(tx), team, limit, 0)[0])
 
     def join_team(self, team: str, email: str, role: str) -> Member:
         """Give an account a role in a team. Raises NotFound, Conflict."""
-        request = MemberRequest(role=role)  # type: ignore[arg-type]  # the command has looked at it
+        request = MemberRequest(role=role)  # type: ignore[arg-type]  # validated by the command
         return self.within(lambda tx: service.set_member(tx, account.local(tx), team, email, request, now())[0])
 
     def leave_team(self, team: str, email: str) -> Member:
-        """Take an account out of a team. Raises NotFound, Conflict."""
+        """Remove an account from a team. Raises NotFound, Conflict."""
         return self.within(lambda tx: service.remove_member(tx, account.local(tx), team, email, now()))
 
     def team_key(self, team: str, *, renew: bool = False) -> TeamKey:

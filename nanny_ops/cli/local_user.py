@@ -1,4 +1,4 @@
-"""People's accounts in the local database, for whoever may read its directory: also before the first ``serve``."""
+"""Manage accounts directly in the local database, also before the first ``serve``; needs access to its directory."""
 
 import os
 from collections.abc import Callable, Mapping
@@ -74,7 +74,10 @@ class LocalUsers:
         )
 
     def set_password(self, user_id: str, password: str, _current: str = "") -> bool:
-        """Give another password; who may read the database needs no current one. Raises NotFound, ValidationFailed."""
+        """Set a password; with access to the database the current one is not needed.
+
+        Raises NotFound, ValidationFailed.
+        """
         hashed = people.hash_password(password)
         self.within(lambda tx: account.set_password(tx, self.who(tx), user_id, hashed, now()))
         return True
@@ -91,11 +94,11 @@ class LocalUsers:
         return self.within(step)
 
     def who(self, tx: Tx) -> Person:
-        """Return in whose name things are done: all that there is is theirs, or the chosen team."""
+        """Return the acting principal, with access to all teams or to the chosen one."""
         return account.local(tx, os.environ.get("NANNY_TEAM", ""))
 
     def within(self, run: Callable[[Tx], T]) -> T:
-        """Run a function in the store in the name of whoever types."""
+        """Run a function in the store on behalf of the local user."""
         typist = CALLER.set(_typist())
         try:
             return self._database.write_now(run)

@@ -56,7 +56,7 @@ def login(
 
 
 def _anchors(address: str, ca_file: Path | None, fingerprint: str, *, trust: bool) -> str:
-    """Return the authorities for an address (PEM), asking where a person has to say. Raises SettingsError."""
+    """Return the authorities for an address (PEM), asking the user if necessary. Raises SettingsError."""
     if ca_file is not None:
         return trusted_ca.read(ca_file)
     if not (trust or fingerprint):

@@ -14,14 +14,14 @@ class Credential:
 
     url: str
     token: str
-    #: The one team that requests are for, by name or id; empty for all that the person is in.
+    #: The one team that requests are for, by name or id; empty for all of the user's teams.
     team: str = ""
     #: Renews the token; empty for a token that does not belong to a session.
     refresh_token: str = ""
 
 
 def write(path: Path, credential: Credential) -> None:
-    """Write the file, mode 0600, whole or not at all. Raises OSError."""
+    """Write the file atomically with mode 0600. Raises OSError."""
     private_file.write(path, json.dumps(asdict(credential)))
 
 

@@ -32,7 +32,7 @@ def logout() -> None:
         pass  # it has ended before
     except NannyError as error:
         raise Unreachable(
-            f"Signed out here, but not at {kept.url}: {error.message} A copy of the session would go on until it "
+            f"Signed out here, but not at {kept.url}: {error.message} A copy of the session would stay valid until it "
             "expires.",
             explained=True,
         ) from error

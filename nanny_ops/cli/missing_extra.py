@@ -2,14 +2,14 @@
 
 from types import TracebackType
 
-#: Floors of the house, and the extra that brings the libraries they import.
+#: Layers of the package, and the extra that installs the libraries they import.
 EXTRAS = {"lab": "lab", "control": "control", "agent": "agent", "helper": "agent", "machine": "agent"}
 
 
 def advice(error: ModuleNotFoundError, extra: str) -> str:
-    """Say which extra brings the missing library: that of the floor which asked for it, else ``extra``.
+    """Name the extra that installs the missing library: that of the layer which imported it, else ``extra``.
 
-    Raises the error itself where a module of this package is missing, which no extra would bring.
+    Re-raises the error if a module of this package is missing, which no extra would install.
     """
     if (error.name or "nanny_ops").partition(".")[0] == "nanny_ops":
         raise error
@@ -18,7 +18,7 @@ def advice(error: ModuleNotFoundError, extra: str) -> str:
 
 
 def _required_extra(trace: TracebackType | None) -> str:
-    """Return the extra of the outermost floor in a trace, as it includes those below; empty where there is none."""
+    """Return the extra of the outermost layer in a traceback, as it includes those below; empty if there is none."""
     while trace is not None:
         package, _, rest = str(trace.tb_frame.f_globals.get("__name__")).partition(".")
         if package == "nanny_ops" and (found := EXTRAS.get(rest.partition(".")[0])):

@@ -1,4 +1,4 @@
-"""Machines, clusters and teams by their names: what people read instead of ids."""
+"""Names of machines, clusters and teams, shown instead of their ids."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -7,20 +7,20 @@ from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
 
 ID = re.compile(r"\b(agent|cluster|team|guest|node)-(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|default)\b")
-#: Rows asked for: all there are.
+#: A page size that covers all rows.
 ALL = 100_000
 
 
 class Names:
-    """Writes names for ids, asked for when the first id of a kind is met."""
+    """Replaces ids by names, which are fetched at the first id of each kind."""
 
     def __init__(self, connect: Callable[[], Client]) -> None:
-        """Take what leads to the control plane."""
+        """Take the means to connect to the control plane."""
         self._connect = connect
         self._known: dict[str, Mapping[str, str]] = {}
 
     def __call__(self, text: str) -> str:
-        """Return the text with names; what has none, or cannot be asked for, stays an id."""
+        """Return the text with names; an id whose name is unknown or cannot be fetched is kept."""
         return ID.sub(lambda found: self._of(found[1]).get(found[0], found[0]), text)
 
     def _of(self, kind: str) -> Mapping[str, str]:

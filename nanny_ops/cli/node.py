@@ -1,4 +1,4 @@
-"""The command ``nanny-agent``, for people who stand at a machine.
+"""The command ``nanny-agent``, which runs on the managed machine.
 
 Exit codes are those of :mod:`nanny_ops.cli.exit_code`.
 """
@@ -68,12 +68,12 @@ from nanny_ops.protocol.enrollment import (
 )
 
 log = logging.getLogger(__name__)
-#: Most addresses and letters that a claim may hold.
+#: Maximum number of addresses and characters in a claim.
 MOST_IPS, MOST_LETTERS = 256, 255
 
-#: Commands that, typed by root, use the secrets that systemd hands to the daemon.
+#: Commands that, run by root, use the secrets that systemd passes to the daemon.
 LIKE_THE_DAEMON = frozenset({"collect", "status"})
-#: Where a package or a person puts units.
+#: Directories of units, installed by a package or by hand.
 UNITS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 
 
@@ -98,15 +98,15 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
     for row in SETTINGS:
         if row.flag:
             if (name, row.name) == ("register", "token_file"):
-                continue  # the flag means the enrolment token here; who has a static one does not register
+                continue  # here the flag means the enrolment token; an agent with a static token does not register
             short = ("--token-file",) if (name, row.name) == ("register", "enrollment_token_file") else ()
             text = f"{row.help} ({row.env})"
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
     if name == "trust":
         add_keys(command)
     if name == "register":
-        command.add_argument("--force", action="store_true", help="Replace an identity that is there.")
-        command.add_argument("--name", default="", help="Name to show to the person who decides.")
+        command.add_argument("--force", action="store_true", help="Replace an existing identity.")
+        command.add_argument("--name", default="", help="Name to show to the user who approves it.")
     if name in {"register", "trust"}:
         text = "Settings of the privileged helper, whose keys root pins."
         command.add_argument("--helper-config", metavar="FILE", help=text)
@@ -129,7 +129,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     except NannyError as error:
         print(f"nanny-agent: {error.message}", file=sys.stderr)
         code = exit_code(error)
-        # Also where a version on trial cannot read its settings, of which _run_again never hears.
+        # Also if a version on trial cannot read its settings, which happens before _run_again.
         return Restart().end(code, os.environ) if arguments[:1] == ["run"] else code
     except KeyboardInterrupt:
         print("nanny-agent: interrupted", file=sys.stderr)
@@ -179,7 +179,7 @@ def _log_to_stderr(level: str) -> None:
 def _register(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
     store = TokenStore(settings.token_path)
     if static_token(settings):
-        raise SettingsError("This machine has a static token (NANNY_AGENT_TOKEN); take it away to register instead.")
+        raise SettingsError("This machine has a static token (NANNY_AGENT_TOKEN); remove it to register instead.")
     if not options.force:
         _refuse_second(store)
     tokens = _obtain(settings, dependencies, store, options.name, options.helper_config)
@@ -206,7 +206,7 @@ def _obtain_unasked(settings: Settings, dependencies: Dependencies) -> None:
         store.load()
     except NotRegistered:
         if static_token(settings) or not enrollment_token(settings):
-            return  # the agent says what is to be done
+            return  # the agent reports what to do
         log.info("event=registered agent_id=%s", _obtain(settings, dependencies, store).agent_id)
 
 
@@ -285,7 +285,7 @@ def _serve(settings: Settings, dependencies: Dependencies, options: argparse.Nam
 
 
 def _run_again(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
-    """Serve; a version on trial that fails is started again whatever the reason, for its starts are counted."""
+    """Serve; a failing version on trial is restarted whatever the reason, since its starts are counted."""
     restart = Restart()
     process = restart.process(settings.state_dir, options.words)
     try:
@@ -333,7 +333,7 @@ def _unregister(settings: Settings, dependencies: Dependencies, options: argpars
     store = TokenStore(settings.token_path)
     agent_id = agent_id_of(settings)
     if static_token(settings):
-        print("This machine has a static token (NANNY_AGENT_TOKEN or its _FILE); take the setting away, and")
+        print("This machine has a static token (NANNY_AGENT_TOKEN or its _FILE); remove the setting, and")
         print("revoke it on the control plane with: nanny-ops token revoke")
     with as_owner(settings.token_path.parent):
         removed = store.remove()
@@ -358,12 +358,12 @@ def _diagnose(settings: Settings, dependencies: Dependencies, options: argparse.
 Command = Callable[[Settings, Dependencies, argparse.Namespace], int]
 COMMANDS: dict[str, tuple[Command, str]] = {
     "register": (_register, "Register this machine with the control plane: a person or an enrolment token allows it."),
-    "run": (_run_again, "Be the agent, until SIGTERM; with an enrolment token it registers first where it has to."),
-    "status": (show_status, "Show how this agent stands; changes nothing and takes five seconds at most."),
+    "run": (_run_again, "Run the agent until SIGTERM; with an enrolment token it registers first if necessary."),
+    "status": (show_status, "Show the status of this agent; changes nothing and takes at most five seconds."),
     "policy": (show_policy, "Show what this machine's owner allows, or check whether it allows one order."),
     "diagnose": (_diagnose, "Find the cause of a problem on this machine or in a guest; changes nothing."),
     "collect": (_collect, "Print one reading as JSON without sending it."),
-    "self-test": (self_test, "Say whether this version could be the agent here; changes nothing."),
+    "self-test": (self_test, "Check whether this version can run as the agent here; changes nothing."),
     "trust": (
         trust,
         "Show the signing keys that this agent received, or pin some for the privileged helper.",

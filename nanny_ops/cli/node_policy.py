@@ -1,6 +1,6 @@
-"""``nanny-agent policy``: what this machine's owner allows, what of it is allowed now, and whether an order would be.
+"""``nanny-agent policy``: show the local policy and what it allows now, or check an order against it.
 
-Exit codes of ``check``: 0 it would be allowed, 1 it would not, 2 the file or the question is wrong.
+Exit codes of ``check``: 0 allowed, 1 refused, 2 invalid file or arguments.
 """
 
 import argparse
@@ -16,25 +16,27 @@ from nanny_ops.machine.policy import HOST, INVESTIGATION, PATCH, Policy, find, l
 from nanny_ops.protocol.clock import parse_stamp, stamp
 from nanny_ops.protocol.operation import Kind, parse_vmid
 
-#: What stands for a script that is not named: no list of scripts holds it.
+#: Placeholder for a script that is not named; it matches no list of scripts.
 ANY_SCRIPT = "-"
 
 
 def add_question(command: argparse.ArgumentParser) -> None:
-    """Add what ``check`` asks by."""
-    command.add_argument("action", nargs="?", choices=("show", "check"), default="show", help="show, unless said.")
+    """Add the options of ``check``."""
+    command.add_argument("action", nargs="?", choices=("show", "check"), default="show", help="show by default.")
     kinds = get_args(Kind)
-    command.add_argument("--operation", choices=kinds, default=PATCH, help="Kind of the order; patch unless said.")
-    command.add_argument("--mode", choices=("dry-run", "apply"), default="apply", help="Of a patch; apply unless said.")
-    command.add_argument("--target", default=HOST, help="host, or a guest's number; host unless said.")
+    command.add_argument("--operation", choices=kinds, default=PATCH, help="Kind of the order; patch by default.")
+    command.add_argument(
+        "--mode", choices=("dry-run", "apply"), default="apply", help="Mode of a patch; apply by default."
+    )
+    command.add_argument("--target", default=HOST, help="host, or a guest's number; host by default.")
     command.add_argument("--script-sha256", default=ANY_SCRIPT, help="SHA-256 of the script of a patch.")
-    command.add_argument("--at", default="", help="When it would begin (UTC, ISO 8601); now unless said.")
-    command.add_argument("--command", dest="command_name", default="", help="Ask for a command that looks.")
+    command.add_argument("--at", default="", help="When it would begin (UTC, ISO 8601); now by default.")
+    command.add_argument("--command", dest="command_name", default="", help="Check a read-only command.")
     command.add_argument("--commands", action="store_true", help="show: list these commands instead.")
 
 
 def show_policy(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
-    """Print the policy, or whether it allows an order; asks nobody and changes nothing. Raises SettingsError."""
+    """Print the policy, or whether it allows an order; sends no request and changes nothing. Raises SettingsError."""
     if options.commands:
         print(json.dumps(_commands(), indent=2) if options.json else _command_table())
         return 0
@@ -58,7 +60,7 @@ def _check(policy: Policy, path: str, now: datetime, options: argparse.Namespace
 
 
 def refusal(policy: Policy, now: datetime, options: argparse.Namespace) -> str:
-    """Return why an order would be refused, in the refusal's words; empty when it would not. Raises SettingsError."""
+    """Return the message with which an order would be refused; empty if it is allowed. Raises SettingsError."""
     target = _target(options.target)
     at = _instant(options.at) if options.at else now
     if options.command_name:

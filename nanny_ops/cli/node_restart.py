@@ -1,4 +1,4 @@
-"""How a daemon that updated itself starts anew: systemd does it, or the starter in this process's place."""
+"""Restart of a daemon that has updated itself: by systemd, or by executing the starter in place of this process."""
 
 import os
 import signal
@@ -18,23 +18,23 @@ AGAIN = 75
 
 @dataclass
 class Restart:
-    """Whether this process is to be followed by another; asked for from within, carried out at its very end."""
+    """Whether this process is to be restarted; requested while it runs, performed when it exits."""
 
     versions: Versions | None = field(default_factory=found)
     wanted: bool = False
 
     def process(self, folder: Path, words: Sequence[str]) -> ProcessInfo:
-        """Return where this process stands; ``words`` follow ``run`` on its command line."""
+        """Return information about this process; ``words`` are its arguments after ``run``."""
         name = running() if self.versions is not None else ""
         return ProcessInfo(running=name, restart=self.ask, folder=folder, words=tuple(words))
 
     def ask(self) -> None:
-        """End this process as SIGTERM does, to be started anew."""
+        """End this process as SIGTERM does, to be restarted."""
         self.wanted = True
         os.kill(os.getpid(), signal.SIGTERM)
 
     def end(self, code: int, environ: Mapping[str, str]) -> int:
-        """Return the exit code for systemd; elsewhere become the next start."""
+        """Return the exit code for systemd; without systemd, execute the starter."""
         if not self.wanted and not (code and self._on_trial()):
             return code
         if "INVOCATION_ID" not in environ and self.versions is not None:
@@ -44,7 +44,7 @@ class Restart:
         return AGAIN
 
     def _on_trial(self) -> bool:
-        """Return whether a failing start must be tried again, whatever it failed of: it may be this version's fault."""
+        """Return whether a failed start must be retried, whatever the error: it may be this version's fault."""
         if self.versions is None:
             return False
         state = trial.look(self.versions)

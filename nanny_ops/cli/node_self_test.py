@@ -1,4 +1,4 @@
-"""``nanny-agent self-test``: whether this version could be the agent here; changes nothing, asks only the helper."""
+"""``nanny-agent self-test``: check that this version can run here; changes nothing, contacts only the helper."""
 
 import argparse
 import contextlib
@@ -20,12 +20,12 @@ from nanny_ops.errors import SpoolError
 from nanny_ops.machine import policy
 from nanny_ops.machine.frame import PROTOCOL
 
-#: Seconds to wait for the agent that runs and writes.
+#: Seconds to wait for the running agent's write lock.
 BUSY = 20.0
 
 
 def self_test(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
-    """Load everything, read what the owner wrote and what the agent keeps. Raises NannyError, ImportError."""
+    """Import all modules, and read the configuration and the agent's state. Raises NannyError, ImportError."""
     del options
     count = sum(1 for _ in _imported())
     rules = policy.load(settings.policy_file)
@@ -40,9 +40,9 @@ def self_test(settings: Settings, dependencies: Dependencies, options: argparse.
 
 
 def helper_note(found: Mapping[str, Any] | None) -> str:
-    """Return what is to be done about the helper, empty where nothing is.
+    """Return advice about the helper, empty if there is none.
 
-    None of it fails the test: before a switch the helper is that of the version before, and ends after it.
+    It never fails the test: before a switch the helper is still the previous version's, and it exits afterwards.
     """
     if found is None or found.get("protocol") == PROTOCOL:
         return ""

@@ -1,4 +1,4 @@
-"""``nanny-agent status``: how the agent of this machine stands; looks, and changes nothing."""
+"""``nanny-agent status``: show the status of this machine's agent; changes nothing."""
 
 import argparse
 import asyncio
@@ -39,9 +39,9 @@ from nanny_ops.protocol.enrollment import AgentStatus, TokenFile
 
 #: Seconds that ``status`` waits for the control plane in all.
 STATUS_DEADLINE = 5.0
-#: What an agent says of itself before it has an identity.
+#: The states of an agent that has no identity yet.
 NOBODY = "unregistered"
-#: What stands for the type of a token that a setting gives and nobody refreshes.
+#: The type shown for a token from the settings, which is never refreshed.
 STATIC = "static"
 
 
@@ -59,7 +59,7 @@ def agent_id_of(settings: Settings) -> str:
 
 
 def identity_of(settings: Settings) -> TokenFile:
-    """Return the tokens in use; of a static one the agent's id is empty until the control plane has told it.
+    """Return the tokens in use; for a static one the agent's id is empty until the control plane has returned it.
 
     Raises NotRegistered, TokenFileBroken, SettingsError.
     """
@@ -77,7 +77,7 @@ def identity_of(settings: Settings) -> TokenFile:
 
 
 def show_status(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
-    """Print how the agent stands and return the exit code."""
+    """Print the agent's status and return the exit code."""
     tokens = identity_of(settings)
     found = asyncio.run(ask(settings, dependencies, tokens))
     code = int(found.pop("exit_code"))
@@ -101,7 +101,7 @@ def show_status(settings: Settings, dependencies: Dependencies, options: argpars
 async def ask(
     settings: Settings, dependencies: Dependencies, tokens: TokenFile, deadline: float = STATUS_DEADLINE
 ) -> dict[str, Any]:
-    """Return what the control plane says of this agent, within ``deadline`` seconds."""
+    """Return this agent's status from the control plane, within ``deadline`` seconds."""
     client = make_client(settings, dependencies)
     client.tokens = Given(tokens.access_token)
     try:
@@ -116,7 +116,7 @@ async def ask(
 
 
 async def _static_health(client: ApiClient, other: ApiClient, token: str) -> dict[str, Any]:
-    """Ask for whom the token speaks, then how that agent is."""
+    """Look up the token's agent, then its health."""
     try:
         identity = await static_token.ask(other, token)
     except NannyError as error:
@@ -165,7 +165,7 @@ def _unreadable_for_agent(settings: Settings, environ: Mapping[str, str]) -> str
 
 
 def _subscription(settings: Settings) -> dict[str, Any]:
-    """Return whether the control plane's events reach the running agent, since when, and else why not."""
+    """Return whether the running agent receives the control plane's events: since when, or why not."""
     running = lock.holder(settings.state_dir) is not None
     found = subscription.read(settings.state_dir) if running else None
     if found is None:
@@ -185,7 +185,7 @@ def _trusted(settings: Settings) -> list[str] | None:
 
 
 def helper_state(settings: Settings) -> dict[str, Any] | None:
-    """Ask the privileged helper how it stands; None where the agent begins jobs itself."""
+    """Return the status of the privileged helper; None if the agent starts jobs itself."""
     if not settings.helper_socket:
         return None
     path = Path(settings.helper_socket)

@@ -1,4 +1,4 @@
-"""A person's own Ed25519 key: made, read and used on their machine; only signatures leave it."""
+"""A user's own Ed25519 key: created and used on their machine; only signatures leave it."""
 
 import os
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from nanny_ops.protocol import text_file
 from nanny_ops.protocol.signature import KEY_SIZE, decode, encode
 
 PUBLIC_SUFFIX = ".pub"
-#: Bytes of a key's file, at most.
+#: Maximum bytes of a key file.
 CAP = 16 * 1024
 
 
@@ -45,7 +45,7 @@ def load(file: Path, ask: Callable[[], str]) -> Signer:
         private = load_pem_private_key(content, phrase)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise SettingsError(
-            f"{file} holds no private key in PEM that can be read, or the pass phrase is another; "
+            f"{file} holds no private key in PEM that can be read, or the pass phrase is wrong; "
             "make a key with 'nanny-ops script keygen --out FILE'."
         ) from error
     if not isinstance(private, Ed25519PrivateKey):

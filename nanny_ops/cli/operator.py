@@ -1,4 +1,4 @@
-"""``nanny-ops``: what operators type. One sub-command per noun, loaded when it is called."""
+"""``nanny-ops``: the operators' command line. One sub-command per noun, loaded when it is called."""
 
 import difflib
 import importlib
@@ -15,8 +15,8 @@ from nanny_ops.cli.exit_code import OPERATOR, exit_code
 from nanny_ops.cli.option_name import as_typed
 from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorized, Unreachable
 
-#: Commands by group, common ones first: the module, with what to take from it where that is not ``app``, and the help.
-#: Loading all of them costs over a second, and a client's machine has no control plane to load.
+#: Commands by group, common ones first: the module, the attribute to use if it is not ``app``, and the help. Loading
+#: all of them costs over a second, and the control plane is not installed on clients.
 GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Fleet": {
         "guest": ("nanny_ops.cli.proxmox:guest", "Containers and virtual machines."),
@@ -80,12 +80,12 @@ BRIEF = frozenset({"Access", "Server"})
 #: Names that earlier releases had.
 ALIASES = {"exception": "hold", "upkeep": "pending"}
 INSTALL, SHOW = "--install-completion", "--show-completion"
-#: Options that the help explains, with what stands for their values; the others say by their names what they do.
+#: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
 MAIN = {"--team": " NAME", "--ca-file": " FILE"}
-#: What a person does next, where the error cannot know that somebody types.
+#: Advice for command-line users, which the errors themselves cannot give.
 NEXT: tuple[tuple[type[NannyError], str], ...] = (
     (LoginFailed, ""),
-    (Unauthorized, " Sign in with 'nanny-ops login'; is NANNY_TOKEN set, renew or unset it."),
+    (Unauthorized, " Sign in with 'nanny-ops login'; if NANNY_TOKEN is set, renew or unset it."),
     (Unreachable, " Is it running, and is NANNY_URL right?"),
 )
 
@@ -101,7 +101,7 @@ class Nouns(NounGroup):
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Load a noun's module. Raises SettingsError where a needed library is not installed."""
         cmd_name = ALIASES.get(cmd_name, cmd_name)
-        if cmd_name not in NOUNS and ctx.resilient_parsing:  # completion, which then has nothing to say
+        if cmd_name not in NOUNS and ctx.resilient_parsing:  # completion, which then offers nothing
             raise SettingsError(f"No such command '{cmd_name}'.")
         if cmd_name not in NOUNS:
             near = difflib.get_close_matches(cmd_name, NOUNS, n=1)
@@ -137,13 +137,13 @@ class Nouns(NounGroup):
         )
 
     def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
-        """Return the nouns that begin so, without loading them, or the options."""
+        """Return the nouns with this prefix, without loading them, or the options."""
         if incomplete.startswith("-"):
             return super().shell_complete(ctx, incomplete)
         return completion.items({name: about for name, (_, about) in NOUNS.items()}, incomplete)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Take the name of a shell behind the options for completion, too."""
+        """Also accept the name of a shell after the completion options."""
         if args[:1] in ([INSTALL], [SHOW]) and args[1:2] and args[1] in shell.SCRIPTS:
             complete(args[0], args[1])
         return super().parse_args(ctx, args)
@@ -164,7 +164,7 @@ def version(
 ) -> None:
     """Patch Proxmox VE clusters safely at night, and find out why a guest is ill."""
     if team:
-        os.environ["NANNY_TEAM"] = team  # where every command looks
+        os.environ["NANNY_TEAM"] = team  # where every command reads it
     if ca_file:
         os.environ["NANNY_CA_FILE"] = ca_file
     if show:
@@ -175,7 +175,7 @@ def version(
 
 
 def complete(wish: str, name: str = "") -> None:
-    """Install or print the completion of a shell, by default of the one that has called, and end."""
+    """Install or print the completion of a shell, by default of the calling one, and exit."""
     if wish == SHOW:
         typer.echo(shell.script(name), nl=False)
     else:
@@ -204,7 +204,7 @@ def main() -> None:
 
 
 def advice(error: NannyError) -> str:
-    """Return what a person does next, or nothing where the message says it."""
+    """Return advice on what to do next; empty if the message includes it."""
     if error.details.get("explained"):
         return ""
     return next((text for kind, text in NEXT if isinstance(error, kind)), "")

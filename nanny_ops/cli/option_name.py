@@ -1,10 +1,10 @@
-"""The option that a person has typed, for the field of the API that an error names."""
+"""Translate field names in API errors to the options that the user typed."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-#: Fields whose option has a name of its own; of several the one that was typed is meant.
+#: Fields whose option has another name; if there are several, the one that was typed is used.
 OTHERWISE: Mapping[str, tuple[str, ...]] = {
     "agent_id": ("--agent", "AGENT", "HOST"),
     "expires_in": ("--minutes", "--days", "--hours"),
@@ -16,16 +16,16 @@ OTHERWISE: Mapping[str, tuple[str, ...]] = {
     "vars": ("--var", "--vars-file"),
     "vmid": ("--guest",),
 }
-#: A field in the midst of a message; what stands in quotes or is part of a path or another word is none.
+#: A field name within a message, unless it is quoted or part of a path or another word.
 FIELD = re.compile(r"(?<![\w'/.-])[a-z]+(?:_[a-z]+)+(?![\w'/.-]*['/\w])")
-#: Ends of fields that options leave away.
+#: Suffixes of fields that options omit.
 ENDS = ("_seconds", "_hours", "_days", "_id", "s")
 
 
 def as_typed(message: str, details: Mapping[str, Any], words: Sequence[str], command: Any) -> str:
     """Return a message of the API with options instead of the fields that it names.
 
-    ``words`` are the command line, ``command`` the click command whose words they are.
+    ``words`` are the command line, ``command`` the click command that parses them.
     """
     field = str(details.get("field", ""))
     begins = bool(field) and message.startswith(f"{field}: ")
@@ -40,7 +40,7 @@ def as_typed(message: str, details: Mapping[str, Any], words: Sequence[str], com
 
 
 def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:
-    """Return the option for a field, one that was typed before others; empty where the command has none."""
+    """Return the option for a field, preferring one that was typed; empty where the command has none."""
     fitting = [known[candidate] for candidate in candidates(field) if candidate in known]
     typed = [
         parameter
@@ -51,7 +51,7 @@ def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:
 
 
 def candidates(field: str) -> Iterator[str]:
-    """Yield how an option for a field such as ``exclude.names.0`` may be called, the most exact first."""
+    """Yield possible option names for a field such as ``exclude.names.0``, the most exact first."""
     parts = [part for part in field.split(".") if not part.isdecimal()]
     for begin in range(len(parts)):
         rest = parts[begin:]
@@ -68,7 +68,7 @@ def candidates(field: str) -> Iterator[str]:
 
 
 def names(command: Any) -> dict[str, str]:
-    """Return each name by which a command's options and arguments are found, and how a person writes it."""
+    """Return the lookup names of a command's options and arguments, each with its spelling on the command line."""
     found: dict[str, str] = {}
     for parameter in getattr(command, "params", ()):
         if getattr(parameter, "param_type_name", "") == "argument":

@@ -39,7 +39,7 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "when": ("created_at", age),
 }
-#: Removals of snapshots are placed by ``nanny-ops snapshot prune``: one request may come to many orders.
+#: Removals of snapshots are placed by ``nanny-ops snapshot prune``: one request may create many orders.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
 OrderId = Annotated[str, whole_id("ORDER", "orders")]
 
@@ -136,7 +136,7 @@ def show_status(order: Order | Reboot | Investigation | Update, *, as_json: bool
 def follow_order(
     client: Client, order: Order | Reboot | Investigation, noun: str, path: StreamNoun, *, as_json: bool
 ) -> None:
-    """Show on the terminal how an order goes on, to its end."""
+    """Show an order's progress on the terminal until it ends."""
     name = Places(client, [order.target]).target(order.agent_id, order.target)
     live = Live({order.id: Followed(name, Meter([]))}, as_json=as_json)
     again, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
@@ -155,7 +155,7 @@ def read_field(text: str) -> tuple[str, Any]:
 
 
 def summary(order: Order, places: Places) -> dict[str, Any]:
-    """Return what a person wants to know of an order; --json has the rest."""
+    """Return the main fields of an order; --json has the rest."""
     return {
         "order": order.id,
         "kind": order.kind,
@@ -176,7 +176,7 @@ def summary(order: Order, places: Places) -> dict[str, Any]:
 
 
 def _reservation(order: Order) -> str | None:
-    """Return until when an ended order keeps its target from others."""
+    """Return until when an ended order holds its target."""
     if order.finished_at is None or order.holds_until is None or parse_stamp(order.holds_until) <= now():
         return None
     return f"reserved until its agent reports the end, or {moment(order.holds_until)} UTC"

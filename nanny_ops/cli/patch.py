@@ -1,4 +1,4 @@
-"""``nanny-ops patch``: order a dry run or an apply, follow it, read what came of it."""
+"""``nanny-ops patch``: order a dry run or an apply, follow it, read its result."""
 
 import sys
 from contextlib import suppress
@@ -114,7 +114,7 @@ def release(order: Order, as_json: AsJson = False) -> None:
     if as_json:
         show_one(asdict(operation), as_json=True)
     else:
-        typer.echo(f"{operation.id} keeps no target from other orders.")
+        typer.echo(f"{operation.id} holds no target.")
 
 
 @app.command("log")
@@ -132,7 +132,7 @@ def log(
 
 
 def _follow_output(client: Client, order: str, stream: Literal["stdout", "stderr"]) -> None:
-    """Write an output as it grows; events say when, since their text is no longer what bytes the script printed."""
+    """Print an output as it grows; events only trigger a read, since their text is not the script's exact bytes."""
     offset = 0
     for name, data in client.watch("patches", order):
         if name == END or data.get("stream") == stream:

@@ -36,7 +36,7 @@ TARGETS: dict[str, Column] = {
     "reason": "reason",
 }
 SKIPPED: dict[str, Column] = {"target": "where", "node": Extra("node"), "why": "why", "reason": "reason"}
-#: Exit codes: an order did not end well; nothing fits.
+#: Exit codes: an order did not succeed; no target matches.
 UNWELL, EMPTY = 1, 4
 Key = Annotated[str, whole_id("BATCH", "patch-batches")]
 
@@ -111,7 +111,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
 def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
     """Show all orders live until each has ended; with ``as_json`` a line of JSON for each event.
 
-    The exit code is 1 where an order did not end well.
+    The exit code is 1 if an order did not succeed.
     """
     orders = {target.operation_id: Followed(called(target), Meter(planned(batch.order))) for target in batch.targets}
     live = Live(orders, as_json=as_json)
@@ -128,7 +128,7 @@ def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
 
 
 def called(target: BatchTarget | Skipped) -> str:
-    """Return a target as people call it: ``101 web1``, or a host's name."""
+    """Return a target's display name: ``101 web1``, or a host's name."""
     return f"{target.target.partition(':')[2]} {target.name or ''}".strip() or target.node or target.target
 
 

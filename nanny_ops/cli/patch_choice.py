@@ -1,4 +1,4 @@
-"""Words of ``nanny-ops patch run`` as fields of an order: which targets, hooks, probes."""
+"""Parse options of ``nanny-ops patch run`` into fields of an order: targets, hooks, probes."""
 
 import re
 import shlex
@@ -7,7 +7,7 @@ from typing import Any
 
 from nanny_ops.errors import SettingsError
 
-#: None of these is in a name of a package, guest, tag, pool or node.
+#: Separators; none of them occurs in a name of a package, guest, tag, pool or node.
 _BETWEEN = re.compile(r"""[\s,;"'\ufeff]+""")
 RANGE = re.compile(r"\d+-\d+")
 FAILURES = ("must-succeed", "ignore", "always")
@@ -15,7 +15,7 @@ PROBES = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, command:WORDS, 
 
 
 def words(given: Iterable[str] | None) -> list[str]:
-    """Return the words of an option that may be repeated, or hold a list as a spreadsheet or a file has it."""
+    """Return the values of a repeatable option; each may be a list, as copied from a spreadsheet or a file."""
     return [word for text in given or () for word in _BETWEEN.split(text) if word]
 
 
@@ -28,7 +28,7 @@ def numbers(given: Iterable[str] | None) -> dict[str, Any]:
         elif word.isdecimal():
             found["vmids"].append(int(word))
         else:
-            raise SettingsError(f"'{word}' is no guest's number and no range; write 100 or 100-120.")
+            raise SettingsError(f"'{word}' is not a guest ID or a range; write 100 or 100-120.")
     return {name: value for name, value in found.items() if value}
 
 
@@ -60,8 +60,8 @@ def probe(text: str) -> dict[str, Any]:
             case "services":
                 return {"kind": kind}
     except ValueError:
-        raise SettingsError(f"'{text}' is no probe; write {PROBES}.") from None
-    raise SettingsError(f"'{text}' is no probe; write {PROBES}.")
+        raise SettingsError(f"'{text}' is not a probe; write {PROBES}.") from None
+    raise SettingsError(f"'{text}' is not a probe; write {PROBES}.")
 
 
 def _with_status(text: str) -> tuple[str, int]:

@@ -1,4 +1,4 @@
-"""``nanny-ops patch run``: one order, or with options of selection one for each target that fits."""
+"""``nanny-ops patch run``: one order, or with selection options one for each matching target."""
 
 import inspect
 import uuid
@@ -146,9 +146,9 @@ class Typed:
     ] = None
     probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=AROUND)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
-    wait: Annotated[bool, typer.Option("--wait", help="Wait; the exit code tells the end.", rich_help_panel=AROUND)] = (
-        False
-    )
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=AROUND)
+    ] = False
     quiet: Annotated[bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=AROUND)] = (
         False
     )
@@ -171,7 +171,7 @@ def run(**given: Any) -> None:
     if typed.as_shown:
         raise SettingsError("--as-shown is for one target: give --guest, or --agent for a host.")
     if typed.guest:
-        raise SettingsError("--guest is for one guest; with options of selection give --vmid or --name.")
+        raise SettingsError("--guest is for one guest; with selection options give --vmid or --name.")
     body = {"order": order, "select": select, "exclude": less, "all": typed.every, "dry": typed.preview}
     _run_many(typed, body)
 
@@ -252,7 +252,7 @@ def _run_one(typed: Typed, guest: str, order: dict[str, Any]) -> None:
 
 
 def _run_many(typed: Typed, body: dict[str, Any]) -> None:
-    """Place a batch; the exit code is 4 where nothing fits."""
+    """Place a batch; the exit code is 4 if no target matches."""
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         if agent:
@@ -270,7 +270,7 @@ def _run_many(typed: Typed, body: dict[str, Any]) -> None:
 
 
 def aim(client: Client, agent: str, guest: str) -> tuple[str, str]:
-    """Return the agent and the number of the guest; who reported a guest can also reach it."""
+    """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
     if agent:
         return agents.find(client, agent)["agent_id"], guest
     if not guest:
@@ -280,7 +280,7 @@ def aim(client: Client, agent: str, guest: str) -> tuple[str, str]:
 
 
 def _is_single(select: dict[str, Any], guest: str) -> bool:
-    """Return whether one guest, or with --agent one host, is meant: what was typed before there was a selection."""
+    """Return whether the options name one guest, or with --agent one host, as they did before selections existed."""
     return not select or (not guest and set(select) == {"vmids"} and len(select["vmids"]) == 1)
 
 

@@ -26,7 +26,7 @@ LEFT = {"package": "name", "installed": "old_version", "available": "version", "
 
 
 def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
-    """Show an order live on stderr and its end on stdout; the exit code is 1 when it did not end well.
+    """Show an order live on stderr and its end on stdout; the exit code is 1 if it did not succeed.
 
     With ``as_json`` each event is a line of JSON on stdout; the last one holds the order.
     """
@@ -51,7 +51,7 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
 
 
 def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> None:
-    """Print an order, the packages it is about, and what was left; ``where`` is its target as people call it."""
+    """Print an order with its changed and skipped packages; ``where`` is its target's display name."""
     if as_json:
         show_one(asdict(operation), as_json=True)
         return
@@ -68,20 +68,20 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
             [asdict(difference) for difference in operation.differences],
             DIFFERENT,
             as_json=False,
-            title="Otherwise than shown",
+            title="Differences from the dry run",
         )
 
 
 def _title(operation: PatchOperation) -> str:
-    """Say what the listed packages are: a guest that was set back has its old ones again."""
+    """Return the heading of the package list: a guest that was rolled back has its old packages again."""
     if operation.mode != "apply":
         return "Packages that would change"
     back = operation.outcome == "rolled_back" or (operation.report is not None and operation.report.rolled_back)
-    return "Packages set back" if back else "Packages changed"
+    return "Packages rolled back" if back else "Packages changed"
 
 
 def summary(operation: PatchOperation) -> dict[str, Any]:
-    """Return what a person wants to know of an order; --json has the rest."""
+    """Return the main fields of an order; --json has the rest."""
     kind, _, vmid = operation.target.partition(":")
     place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
     ended = operation.finished_at is not None
@@ -145,31 +145,31 @@ def _show_report(report: PatchReport) -> None:
 
 def _shield(shield: Protection) -> str:
     there = shield.kept and not shield.removed_since
-    return f"{shield.kind} {shield.name}" + ("" if there else ", which is not there any more")
+    return f"{shield.kind} {shield.name}" + ("" if there else ", which no longer exists")
 
 
 def _silence(operation: PatchOperation) -> str | None:
     if operation.silent_since is None:
         return None
-    return f"nothing was heard of its agent since {moment(operation.silent_since)} UTC; the script may run on"
+    return f"its agent has been silent since {moment(operation.silent_since)} UTC; the script may still be running"
 
 
 def kept(operation: PatchOperation) -> str | None:
-    """Say that an ended order keeps its target from others, until when, and what a person can do."""
+    """Describe until when an ended order holds its target, and how to release it."""
     held = operation.holds_until
     if operation.finished_at is None or held is None or parse_stamp(held) <= now():
         return None
     return (
         f"kept from other orders until its agent confirms the script's exit, or {moment(held)} UTC; "
-        f"if nothing runs there any more, 'nanny-ops patch release {operation.id}' gives it free"
+        f"if nothing runs there any more, 'nanny-ops patch release {operation.id}' releases it"
     )
 
 
 def why_idle(operation: PatchOperation, agent: Mapping[str, Any]) -> str:
-    """Say that the agent has not fetched an order, how the agent is, and what a person can do."""
+    """Return the notice that the agent has not fetched an order, with the agent's state and what to do."""
     seen = f"last seen {age(agent['last_seen'])}" if agent["last_seen"] else "never seen"
     return (
         f"Waiting: agent {agent['hostname']} has not fetched this order yet ({agents.state(agent)}, {seen}); "
         f"is 'nanny-agent run' running there? It may begin until {moment(operation.expires_at)} UTC. "
-        f"Ctrl-C ends the waiting only; 'nanny-ops patch cancel {operation.id}' takes the order back."
+        f"Ctrl-C only stops waiting; 'nanny-ops patch cancel {operation.id}' cancels the order."
     )

@@ -89,11 +89,11 @@ def code_of(ended: PatchOperation) -> int:
 
 @contextmanager
 def _following(key: str) -> Iterator[None]:
-    """Say that an order goes on when the wait for it ends early."""
+    """Report that an order keeps running if the wait for it ends early."""
     try:
         yield
     except KeyboardInterrupt:
-        typer.echo(f"It goes on; see 'nanny-ops patch watch {key}'.", err=True)
+        typer.echo(f"It keeps running; see 'nanny-ops patch watch {key}'.", err=True)
         raise typer.Exit(INTERRUPTED) from None
     except NannyError as error:
         typer.echo(f"{printable(error.message)} The result is unknown; see 'nanny-ops patch watch {key}'.", err=True)

@@ -78,7 +78,7 @@ def run(
         list[str] | None, typer.Option("--var", "-e", help="NAME=VALUE; the value is JSON or plain text.")
     ] = None,
     vars_file: Annotated[Path | None, typer.Option(help="A YAML or JSON file of variables.")] = None,
-    limit: Annotated[list[str] | None, typer.Option("--limit", help="A host or group; again for more.")] = None,
+    limit: Annotated[list[str] | None, typer.Option("--limit", help="A host or group; repeatable.")] = None,
     new_host: Annotated[
         list[str] | None, typer.Option("--new-host", help="NAME=ADDRESS of a host without agent; repeatable.")
     ] = None,
@@ -173,7 +173,10 @@ def cancel(run_id: Key, as_json: AsJson = False) -> None:
 
 
 def variables(given: list[str], file: Path | None, kinds: Mapping[str, str]) -> dict[str, Any]:
-    """Read variables; a value that is JSON is taken as that, unless the playbook wants a text. Raises SettingsError."""
+    """Read variables; a value that is JSON is parsed as JSON, unless the playbook expects a string.
+
+    Raises SettingsError.
+    """
     found = text_input.read_object(file) if file is not None else {}
     for item in given:
         name, sign, text = item.partition("=")

@@ -9,14 +9,14 @@ import typer
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 
-#: Names that are shown; the number of hosts says the rest.
+#: Number of host names to show.
 SHOWN = 5
 
 
 def confirm(client: Client, order: Mapping[str, Any], *, can_ask: bool | None = None) -> None:
-    """Show on how many hosts an order without a limit runs, and ask; without any host there is no question.
+    """Show how many hosts an order without a limit targets, and ask for confirmation unless there are none.
 
-    Raises SettingsError where nobody can be asked, typer.Exit where the answer is no.
+    Raises SettingsError if there is no terminal, and typer.Exit if the answer is no.
     """
     hosts = client.playbook_scope(order).hosts
     if not hosts:

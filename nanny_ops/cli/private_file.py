@@ -1,4 +1,4 @@
-"""Files of the person who uses the command line, which nobody else may read."""
+"""The user's private files, which nobody else may read."""
 
 import fcntl
 import os
@@ -15,7 +15,7 @@ def folder(environ: Mapping[str, str]) -> Path:
 
 
 def write(path: Path, text: str) -> None:
-    """Write a file with mode 0600, whole or not at all. Raises OSError."""
+    """Write a file atomically with mode 0600. Raises OSError."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     fresh = path.with_name(f".{path.stem}.{secrets.token_hex(4)}")
     try:

@@ -1,4 +1,4 @@
-"""Questions to whoever types: answered on the terminal or from standard input, and refused where nobody answers."""
+"""Prompts: answered on the terminal or from standard input; an error if there is no input."""
 
 import typer
 
@@ -6,7 +6,7 @@ from nanny_ops.errors import SettingsError
 
 
 def confirm(question: str, instead: str = "--yes") -> bool:
-    """Ask for yes or no, no by default. Raises SettingsError where nobody can be asked, naming the option to give."""
+    """Ask for yes or no, no by default. Raises SettingsError if there is no input, naming the option to give."""
     try:
         return typer.confirm(question, default=False, err=True)
     except typer.Abort as error:
@@ -14,7 +14,7 @@ def confirm(question: str, instead: str = "--yes") -> bool:
 
 
 def ask(question: str, instead: str, *, hidden: bool = False) -> str:
-    """Ask for a text. Raises SettingsError where nobody can be asked, naming the option to give."""
+    """Ask for a text. Raises SettingsError if there is no input, naming the option to give."""
     try:
         answer: str = typer.prompt(question, hide_input=hidden, err=True)
     except typer.Abort as error:
@@ -26,4 +26,4 @@ def _unanswered(error: typer.Abort, instead: str) -> Exception:
     """Return the same error for Ctrl-C, and another one for the end of standard input."""
     if isinstance(error.__context__, KeyboardInterrupt):
         return typer.Exit(130)
-    return SettingsError(f"Nobody answers here; give {instead}.")
+    return SettingsError(f"No input to read an answer from; give {instead}.")

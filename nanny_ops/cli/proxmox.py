@@ -42,7 +42,7 @@ node = Noun("Proxmox VE nodes.", cls=NodeGroup)
 guest = Noun("Containers and virtual machines.")
 storage = Noun("Storages of each node.")
 task = Noun("Failed tasks of Proxmox VE.")
-#: The keys by which things are called; an id wins over a name that looks like one.
+#: The keys that identify objects; an id takes precedence over a name that looks like one.
 CLUSTER_NAMES = ("id", "cluster_id", "cluster_name")
 NODE_NAMES = ("id", "name")
 GUEST_NAMES = ("id", "vmid", "name")
@@ -263,7 +263,7 @@ def show_task(
 
 
 def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str) -> dict[str, Any]:
-    """Return the one thing that goes by this name. Raises NotFound, or Conflict where several do."""
+    """Return the one object with this name. Raises NotFound, or Conflict if there are several."""
     for key in names:
         found = [row for row in known if str(row.get(key)) == name]
         if len(found) > 1:
@@ -345,4 +345,4 @@ def show_history(found: Mapping[str, Any], *, as_json: bool) -> None:
     ]
     show(rows, POINTS, as_json=False, title=f"{found['object']}, {found['resolution']}, times in UTC")
     if found["truncated"]:
-        print("There is more before it; narrow the range with --since and --until, or take a coarser --history.")
+        print("Earlier points are omitted; narrow the range with --since and --until, or use a coarser --history.")

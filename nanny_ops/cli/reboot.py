@@ -43,7 +43,8 @@ def run(
         ),
     ] = DEFAULT_TIMEOUT,
     force: Annotated[
-        bool, typer.Option("--force", help="Kill a container that has not shut down in time; else it goes on running.")
+        bool,
+        typer.Option("--force", help="Kill a container that has not shut down in time; otherwise it keeps running."),
     ] = False,
     expires_at: Annotated[str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).")] = "",
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless it is confirmed.")] = False,
@@ -129,7 +130,7 @@ def _print_result(ended: Reboot, *, as_json: bool) -> None:
 
 
 def summary(reboot: Reboot, where: str) -> dict[str, Any]:
-    """Return what a person wants to know of a reboot ``where`` it is; --json has the rest."""
+    """Return the main fields of a reboot, whose target is ``where``; --json has the rest."""
     begun, ended = reboot.acknowledged_at, reboot.finished_at
     return {
         "order": reboot.id,

@@ -1,4 +1,4 @@
-"""A session that goes on while it is used: its token is renewed when it expires, by one program at a time."""
+"""Session renewal: a token that expires is refreshed, by one program at a time."""
 
 import base64
 import contextlib
@@ -13,15 +13,15 @@ from nanny_ops.cli import login_file, private_file
 from nanny_ops.cli.login_file import Credential
 from nanny_ops.machine.light_httpx import httpx
 
-#: Where a refresh token is traded for fresh tokens.
+#: The route that exchanges a refresh token for new tokens.
 PATH = "/api/auth/refresh"
-#: Seconds before its end in which a token is renewed: a request with a large body cannot be sent twice.
+#: Seconds before its expiry in which a token is renewed: a request with a large body cannot be sent twice.
 AHEAD = 60.0
 Flow = Generator[httpx.Request, httpx.Response, None]
 
 
 class Renewal(httpx.Auth):
-    """Signs requests with the token of a session; programs that share the session take each other's fresh tokens."""
+    """Signs requests with the token of a session; programs that share the session use each other's new tokens."""
 
     def __init__(self, path: Path, credential: Credential, clock: Callable[[], float] = time.time) -> None:
         """Take what is in the login file now."""
@@ -29,7 +29,7 @@ class Renewal(httpx.Auth):
         self._looked = False
 
     def sync_auth_flow(self, request: httpx.Request) -> Flow:
-        """Send a request with a good token, and once more with a fresh one where it is refused."""
+        """Send a request with a valid token, and retry once with a new one if it is refused."""
         renewed = self._is_old() and (yield from self._renew())
         self._looked = True
         request.headers["Authorization"] = f"Bearer {self._credential.token}"
@@ -40,7 +40,7 @@ class Renewal(httpx.Auth):
             yield request
 
     def _is_old(self) -> bool:
-        """Return whether the stored token is about to end; asked once, for the clocks of two machines may differ."""
+        """Return whether the stored token is about to expire; checked once, since the two clocks may differ."""
         return not self._looked and float(claims(self._credential.token).get("exp", 0)) - self._clock() < AHEAD
 
     def _renew(self) -> Generator[httpx.Request, httpx.Response, bool]:
@@ -61,13 +61,13 @@ class Renewal(httpx.Auth):
                 return False
             reported = answer.json()
             self._credential = replace(kept, token=reported["access_token"], refresh_token=reported["refresh_token"])
-            with contextlib.suppress(OSError):  # a folder that cannot be written: the session goes on all the same
+            with contextlib.suppress(OSError):  # a folder that cannot be written: the session continues anyway
                 login_file.write(self._path, self._credential)
             return True
 
 
 def claims(token: str) -> dict[str, Any]:
-    """Return what a signed token says of itself, unchecked; nothing for any other text."""
+    """Return the claims of a signed token, unverified; empty for any other text."""
     try:
         middle = token.split(".")[1]
         found = json.loads(base64.urlsafe_b64decode(middle + "=" * (-len(middle) % 4)))

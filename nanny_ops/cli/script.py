@@ -72,7 +72,7 @@ def sign(
 
 
 def _versions(path: Path) -> list[bytes]:
-    """Return what a script of this file may be: its bytes, and what ``script add`` makes of them."""
+    """Return the possible contents of a script from this file: its bytes, and as ``script add`` converts them."""
     content = text_input.read_bytes(path)
     return [content, text_input.decode(content, str(path)).encode()]
 

@@ -30,7 +30,7 @@ with without("rich", "pygments", "greenlet", "bcrypt"):
     from nanny_ops.control.settings_loader import load
 
 app = Noun()
-#: Seconds that running requests get at the end; streams are closed at once and come back elsewhere.
+#: Seconds that running requests get at shutdown; streams are closed at once and reconnect elsewhere.
 GRACE = 20
 #: Seconds that a connection without a request stays open: longer than proxies keep one (nginx 60, Caddy 120), since a
 #: request that meets the closing of its connection is lost.
@@ -46,7 +46,7 @@ def serve(
     tls_cert: Annotated[Path | None, typer.Option(help="Certificate chain in PEM.")] = None,
     tls_key: Annotated[Path | None, typer.Option(help="Private key in PEM.")] = None,
     behind_proxy: Annotated[
-        bool | None, typer.Option("--behind-proxy", help="A reverse proxy on this machine ends TLS.")
+        bool | None, typer.Option("--behind-proxy", help="A reverse proxy on this machine terminates TLS.")
     ] = None,
     config: Annotated[
         Path | None, typer.Option(help="TOML file to read instead of /etc/nanny-ops/control.toml.")
@@ -85,8 +85,8 @@ def refuse_open_bind(settings: Settings) -> None:
     if settings.tls_cert or settings.behind_proxy or is_loopback(settings.host):
         return
     raise SettingsError(
-        f"Will not listen on {settings.host} in plain text: passwords and tokens would travel readable. "
-        "Give --tls-cert and --tls-key, or --behind-proxy if a reverse proxy on this machine ends TLS, "
+        f"Will not listen on {settings.host} in plain text: passwords and tokens would be sent unencrypted. "
+        "Give --tls-cert and --tls-key, or --behind-proxy if a reverse proxy on this machine terminates TLS, "
         "or listen on 127.0.0.1."
     )
 
@@ -108,7 +108,7 @@ def check_certificate(certificate: Path | None, key: Path | None) -> None:
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(*files, password="")
     except (ssl.SSLError, ValueError) as error:
         raise SettingsError(
-            f"--tls-cert {certificate} and --tls-key {key or certificate} do not belong together, or are no PEM "
+            f"--tls-cert {certificate} and --tls-key {key or certificate} do not belong together, or are not PEM "
             f"without a pass phrase: {error}."
         ) from error
 
@@ -127,7 +127,7 @@ def bind(settings: Settings) -> socket.socket:
 
 
 def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
-    """Return how uvicorn runs the app; its access log stays off, since addresses may carry codes."""
+    """Return uvicorn's configuration; its access log stays off, since URLs may contain codes."""
     return uvicorn.Config(
         app,
         log_config=None,
@@ -162,7 +162,7 @@ class Server(uvicorn.Server):
     _reported_ready = False
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Start, and take what lives as long as the process out of the collector's sight.
+        """Start, and exclude long-lived objects from garbage collection.
 
         A full collection over all modules stops every request for about 100 ms, once a second under load.
         """
@@ -172,7 +172,7 @@ class Server(uvicorn.Server):
         gc.set_threshold(20_000)  # by default a long list is traversed many times while it is built
 
     async def on_tick(self, counter: int) -> bool:
-        """Report to systemd when the store is open, and end when it could not be opened instead of a lasting 503."""
+        """Notify systemd when the store is open; exit if it cannot be opened, instead of answering 503 forever."""
         app = self.config.app
         phase = app.state.control.phase if isinstance(app, FastAPI) else ""
         if phase == "ready" and not self._reported_ready:

@@ -12,7 +12,7 @@ from nanny_ops.protocol import text_file
 
 
 def readable(path: Path | None) -> Path | None:
-    """Return where OpenSSL reads a file: itself, or a copy in memory where it was saved otherwise than as plain PEM.
+    """Return a path for OpenSSL: the file itself, or a converted copy in memory if it is not plain PEM.
 
     Raises SettingsError.
     """
@@ -29,7 +29,7 @@ def readable(path: Path | None) -> Path | None:
 
 
 def load(config: uvicorn.Config, certificate: Path | None, key: Path | None) -> uvicorn.Config:
-    """Load a server's settings. Raises SettingsError where certificate and key are none, or not of each other."""
+    """Load a server's settings. Raises SettingsError if certificate or key is invalid, or they do not match."""
     try:
         config.load()
     except ssl.SSLError as error:

@@ -1,7 +1,7 @@
 """Completion of ``nanny-ops`` in bash, zsh and fish: the script of each shell, and where it is installed.
 
-Each script hands the line up to the cursor to the program, with the shell's name in the environment, and gets a value a
-line; ``:files`` alone means that names of files are wanted.
+Each script passes the line up to the cursor to the program, with the shell's name in the environment, and gets one
+value per line; ``:files`` alone means that names of files are wanted.
 """
 
 import os
@@ -58,7 +58,7 @@ ZSH_LINE = "fpath=(~/.zfunc $fpath); autoload -Uz compinit && compinit"
 
 
 def script(shell: str) -> str:
-    """Return the script of a shell; an empty name is the shell that has called. Raises SettingsError."""
+    """Return the script of a shell; an empty name is the calling shell. Raises SettingsError."""
     return SCRIPTS[_known(shell)]
 
 
@@ -91,7 +91,7 @@ def written(items: Iterable[Any], shell: str, incomplete: str) -> str:
 
 
 def _line(value: str, about: str, shell: str, incomplete: str) -> str:
-    """Write one value; bash takes ':' for the end of a word, and fish '=' for a part of it."""
+    """Format one value; bash treats ':' as the end of a word, and fish '=' as part of it."""
     if shell == "bash":
         return shlex.quote(value[incomplete.rfind(":") + 1 :]) + "\n"
     if shell == "zsh":

@@ -1,4 +1,4 @@
-"""Ids that are typed in part: the beginning is enough where it fits one object."""
+"""Abbreviated ids: a prefix is enough if it matches one object."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -9,10 +9,10 @@ import typer
 from nanny_ops.cli.credential import connect
 from nanny_ops.errors import Conflict
 
-#: An id that is whole: nobody needs to be asked for it.
+#: A complete id, which needs no lookup.
 UUID = re.compile(r"(?:[a-z]+-)?[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 WHOLE = re.compile(rf"{UUID.pattern}|.+-[0-9a-f]{{16}}|[0-9a-f]{{32}}")
-#: Where things of a kind are listed, by the first word of their ids.
+#: The list route of each kind, by the first word of its ids.
 LISTS = {
     "patch": "patches",
     "batch": "patch-batches",
@@ -28,17 +28,17 @@ LISTS = {
     "agent": "agents",
     "snapshot": "snapshots",
 }
-#: Candidates that a refusal names.
+#: Maximum number of candidates in an error message.
 NAMED = 10
 
 
 def whole_id(metavar: str, *lists: str, text: str = "") -> Any:
-    """Return an argument that takes an id of what is listed there, or the beginning of one."""
+    """Return an argument that takes an id from these lists, or a prefix of one."""
     return typer.Argument(metavar=metavar, help=text or "Id or unique id prefix.", callback=completing(*lists))
 
 
 def completing(*lists: str) -> Callable[[Any], Any]:
-    """Return what makes a typed id whole; without ``lists`` its first word says where to look."""
+    """Return a callback that expands an id prefix; without ``lists`` its first word selects the list."""
 
     def completed(value: Any) -> Any:
         if isinstance(value, list | tuple):  # of hooks: SCRIPT, or SCRIPT:ignore
@@ -55,7 +55,7 @@ def completing(*lists: str) -> Callable[[Any], Any]:
 
 
 def match(typed: str, ids: Iterable[str]) -> str:
-    """Return the id that begins so, in any case, with or without its first word; else empty. Raises Conflict."""
+    """Return the id with this prefix, in any case, with or without its first word; else empty. Raises Conflict."""
     if not typed:
         return typed
     found: list[str] = []

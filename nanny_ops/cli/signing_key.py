@@ -66,7 +66,7 @@ def endorse(
     key: KeyName,
     by: Annotated[Path, typer.Option("--key", help="The private key that agents trust already.")],
 ) -> None:
-    """Let a key that agents trust vouch for a new one, so that they accept it without being enrolled again."""
+    """Endorse a new key with one that agents trust, so that they accept it without being enrolled again."""
     private = offline_key.load(by, passphrase)
     with connect() as client:
         found = next((item for item in client.signing_keys() if item.key_id == key), None)

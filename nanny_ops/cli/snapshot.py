@@ -109,12 +109,12 @@ def hours(text: str) -> int | None:
         return None
     found = _AGE.fullmatch(text.strip())
     if found is None:
-        raise SettingsError(f"'{text}' is no age; write 48h, 7d or 2w.")
+        raise SettingsError(f"'{text}' is not an age; write 48h, 7d or 2w.")
     return int(found[1]) * HOURS[found[2] or "h"]
 
 
 def summary(row: SnapshotRow) -> dict[str, Any]:
-    """Return what a person wants to know of one; --json has the rest."""
+    """Return the main fields of a snapshot; --json has the rest."""
     looked = f", as of {age(row.checked_at)}" if row.checked_at else ""
     return {
         row.kind: row.name,
@@ -127,9 +127,9 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "why": row.why,
         "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
         "before": row.operation_id,
-        "may be gone back to": "yes, its order has not ended" if row.in_use else None,
+        "rollback possible": "yes, its order has not ended" if row.in_use else None,
         "task": row.upid,
-        "goes by itself": f"{moment(row.expires_at)} UTC" if row.expires_at else None,
+        "expires": f"{moment(row.expires_at)} UTC" if row.expires_at else None,
         "removed by": row.removed_by,
     }
 
@@ -146,7 +146,7 @@ def _print_pruning(answer: Pruning) -> None:
         typer.echo("There is nothing to remove.")
     if answer.spared:
         print()
-        show([asdict(snapshot) for snapshot in answer.spared], SPARED, as_json=False, title="Stay all the same")
+        show([asdict(snapshot) for snapshot in answer.spared], SPARED, as_json=False, title="Not removed")
 
 
 def _removals(order: Prune, *, dry: bool) -> list[dict[str, Any]]:
@@ -171,6 +171,6 @@ def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, st
 
 
 def _named(client: Client, name: str) -> str:
-    """Return the id of what goes by a name. Raises NotFound, or Conflict where several do."""
+    """Return the id of the snapshot with this name. Raises NotFound, or Conflict if there are several."""
     rows = [asdict(snapshot) for snapshot in client.snapshots(100_000, past="true")]
     return str(proxmox.pick(rows, name, ("name",), "snapshot")["id"])

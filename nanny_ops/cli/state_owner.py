@@ -1,4 +1,4 @@
-"""What root writes for the daemon is written as the daemon's user, who has to read and replace it."""
+"""Root writes the daemon's files as the daemon's user, who must be able to read and replace them."""
 
 import os
 from collections.abc import Iterator
@@ -8,9 +8,9 @@ from pathlib import Path
 
 @contextmanager
 def as_owner(folder: Path) -> Iterator[None]:
-    """Be, for as long as the block takes, the user to whom ``folder`` belongs; nobody else than root changes.
+    """Run the block as the owner of ``folder``; only root switches users.
 
-    So root follows no link that another user has laid into a folder of theirs.
+    This keeps root from following a link that another user has placed in their own folder.
     """
     found = folder.stat() if os.geteuid() == 0 and folder.is_dir() else None
     if found is None or found.st_uid == 0:

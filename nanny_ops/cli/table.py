@@ -1,7 +1,7 @@
 """Lists on the terminal: a table for people, JSON for programs with every key and each instant as it was sent.
 
-In a window a table shows what matters, folded between words; with ``--wide`` and in a pipe it has every column, and
-each row is one line.
+On a terminal a table shows the main columns, wrapped between words; with ``--wide`` and in a pipe it has every column,
+and each row is one line.
 """
 
 import json
@@ -24,14 +24,14 @@ from nanny_ops.cli.value_format import printable as printable
 from nanny_ops.protocol.clock import now, parse_stamp
 
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
-Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Rows at most.")]
-#: What stands below a heading: a key, or a key and how to write its value for people.
+Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum number of rows.")]
+#: A column: a key, or a key and the function that formats its value.
 Plain = str | tuple[str, Callable[[Any], Any]]
 #: Seconds of each unit of an age, the largest first.
 UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
-#: An id as it is made, and the part of it that a person needs.
+#: A generated id, and the prefix of it that is shown.
 WHOLE_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
-#: What stands in a pipe where there is nothing, so that the columns behind it keep their number.
+#: Placeholder for an empty cell in a pipe, so that later columns keep their position.
 NOTHING = "-"
 
 
@@ -47,12 +47,12 @@ Column = Plain | Extra
 
 @dataclass(frozen=True)
 class View:
-    """What the command that runs has to say about its tables."""
+    """The table options of the running command."""
 
     wide: bool = False
-    #: Writes the ids of machines in a text as their names.
+    #: Replaces the ids of machines in a text by their names.
     named: Callable[[str], str] = str
-    #: Says that there is nothing, and what would widen the search.
+    #: Returns the message for an empty list, with how to widen the search.
     empty: Callable[[], str] = lambda: "There is nothing."
 
 
@@ -60,9 +60,9 @@ VIEW: ContextVar[View] = ContextVar("view", default=View())  # noqa: B039  it is
 
 
 def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as_json: bool, title: str = "") -> None:
-    """Print rows; ``columns`` maps a heading to what stands below it. JSON has every key.
+    """Print rows; ``columns`` maps each heading to its column. JSON has every key.
 
-    The first column is what a person copies: it is never folded. Where there are no rows, stderr says so.
+    The first column is never wrapped, since users copy it. If there are no rows, stderr says so.
     """
     if as_json:
         print(json.dumps(list(rows), indent=2))
@@ -87,7 +87,7 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
 
 
 def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
-    """Print one thing, a field that says something on a line, folded in a window."""
+    """Print one object, one non-empty field per line, wrapped on a terminal."""
     if as_json:
         print(json.dumps(dict(row), indent=2))
         return
@@ -103,12 +103,12 @@ def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
 
 
 def is_wide() -> bool:
-    """Return whether everything is wanted."""
+    """Return whether all columns are wanted."""
     return VIEW.get().wide
 
 
 def is_window() -> bool:
-    """Return whether a person reads it, in a window that is only so wide."""
+    """Return whether the output goes to a terminal of limited width."""
     return sys.stdout.isatty()
 
 
@@ -118,7 +118,7 @@ def window() -> int:
 
 
 def shortened(text: str) -> str:
-    """Write ids with as much of them as a person needs; every command takes that."""
+    """Abbreviate ids; every command accepts the short form."""
     return WHOLE_ID.sub(r"\1", text)
 
 
@@ -135,7 +135,7 @@ def age(stamp: str | None, present: Callable[[], datetime] = now) -> str:
 
 
 def flag(value: Any) -> str:
-    """Write what Proxmox VE says as 0 or 1 as a word; what was not said is nothing."""
+    """Format a Proxmox VE flag (0 or 1) as a word; a missing one is empty."""
     return "" if value is None else "yes" if value else "no"
 
 
@@ -145,7 +145,7 @@ def _plain(column: Column) -> tuple[str, Callable[[Any], Any]]:
 
 
 def _useful(columns: Mapping[str, Column], rows: Sequence[Mapping[str, Any]]) -> dict[str, Column]:
-    """Leave out extra columns and those in which no row says anything; the first always stays."""
+    """Drop extra columns and those that are empty in all rows; the first is always kept."""
     first = next(iter(columns))
     return {
         heading: column
@@ -161,7 +161,7 @@ def _cell(row: Mapping[str, Any], heading: str, column: Column) -> str:
 
 
 def _named(heading: str, text: str) -> str:
-    """Write machines by their names, but for what is asked for as an id."""
+    """Replace the ids of machines by names, except in columns that are meant to show an id."""
     return text if heading == "id" else VIEW.get().named(text)
 
 

@@ -1,13 +1,13 @@
-"""Where an order is carried out, as people call it: a guest by its name and number, a host by its name."""
+"""Display names of targets: a guest by its VMID and name, a host by its name."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from nanny_ops.client import Client
 
-#: Rows asked for: all there are.
+#: A page size that covers all rows.
 ALL = 100_000
-#: Numbers of guests that one request names.
+#: Maximum number of VMIDs per request.
 AT_ONCE = 200
 
 
@@ -15,7 +15,7 @@ class Places:
     """The names of hosts and guests, as agents have reported them."""
 
     def __init__(self, client: Client, targets: Iterable[str]) -> None:
-        """Ask for what the names of some targets need, such as ``lxc:101`` and ``host``."""
+        """Fetch the names of some targets, such as ``lxc:101`` and ``host``."""
         vmids = sorted({target.partition(":")[2] for target in targets} - {""})
         self._hosts = {agent["agent_id"]: agent for agent in client.agents(ALL)}
         self._guests = {
@@ -37,7 +37,7 @@ class Places:
         return f"{vmid} {self._guests.get((cluster, int(vmid)), '')}".strip()
 
     def whole(self, agent_id: str, target: str) -> str:
-        """Write where an order is carried out, in one go: ``101 web1 on pve1``."""
+        """Format a target with its host: ``101 web1 on pve1``."""
         called, host = self.target(agent_id, target), self.host(agent_id)
         return called if host in (called, "") else f"{called} on {host}"
 

@@ -37,7 +37,7 @@ def add(
     """Create a team; requires an admin of the installation."""
     with teams(local=local) as calls:
         made = calls.add_team(name)
-    typer.echo(f"{made.name} is there; 'nanny-ops team join {made.name}' lets people in.")
+    typer.echo(f"{made.name} was created; 'nanny-ops team join {made.name}' adds members.")
 
 
 @app.command("list")
@@ -125,14 +125,14 @@ def key(
 def teams(*, local: bool) -> "Client | LocalTeams":
     """Return the control plane that is named or signed in to, else the database on this machine."""
     if is_local(local=local):
-        from nanny_ops.cli.local_team import LocalTeams  # a client's machine has no control plane to load
+        from nanny_ops.cli.local_team import LocalTeams  # the control plane is not installed on clients
 
         return LocalTeams()
     return credential.connect(everywhere=True)
 
 
 def _only(calls: "Client | LocalTeams") -> str:
-    """Return the team that is meant where none is typed. Raises ValidationFailed."""
+    """Return the default team if none is given. Raises ValidationFailed."""
     if named := credential.team():
         return named
     names = [team.name for team in calls.teams(500)]

@@ -1,4 +1,4 @@
-"""What a person hands over as a file or on standard input: text, however it was saved."""
+"""Read text from a file or standard input, whatever its encoding and line ends."""
 
 import io
 import json
@@ -65,7 +65,7 @@ def _read_yaml(path: Path, text: str) -> Any:
     import yaml  # a tenth of a second, for this alone
 
     class Loader(yaml.SafeLoader):  # type: ignore[misc]  # PyYAML has no types
-        """Refuses names that are there twice."""
+        """Rejects duplicate keys."""
 
         def construct_mapping(self, node: Any, deep: bool = False) -> Any:
             _once([(key.value, value) for key, value in node.value])
@@ -86,14 +86,14 @@ def _read_yaml(path: Path, text: str) -> Any:
 
 
 def _no_number(word: str) -> Any:
-    raise ValueError(f"{word} is no number in JSON")
+    raise ValueError(f"{word} is not a number in JSON")
 
 
 def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         names = [name for name, _ in pairs]
-        raise ValueError(f"'{next(name for name in names if names.count(name) > 1)}' is there twice; keep one")
+        raise ValueError(f"'{next(name for name in names if names.count(name) > 1)}' is given twice; keep one")
     return found
 
 

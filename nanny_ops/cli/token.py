@@ -89,7 +89,7 @@ def add(
     lives = minutes * 60 or days * DAY
     body = {"name": name, "expires_in": lives, "team_id": team, "scopes": scope or []}
     if person:
-        from nanny_ops.cli import token_here  # a client's machine has no control plane to load
+        from nanny_ops.cli import token_here  # the control plane is not installed on clients
 
         _print_token(token_here.add(person, body), as_json=as_json)
         return

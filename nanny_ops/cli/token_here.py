@@ -15,12 +15,12 @@ from nanny_ops.protocol.token import TokenRequest
 
 
 def add(email: str, body: Mapping[str, Any]) -> dict[str, Any]:
-    """Make an operator's token that acts for a person and return it with its secret.
+    """Create an operator's token that acts for a user and return it with its secret.
 
     Raises NotFound, ValidationFailed, Forbidden.
     """
     if body.get("agent_id"):
-        raise ValidationFailed("A token for an agent is made by somebody who is signed in; leave --as away.")
+        raise ValidationFailed("To create a token for an agent, sign in and omit --as.")
     with LocalUsers() as opened:
         return opened.within(lambda tx: _add(tx, email, TokenRequest(**body)))
 

@@ -1,6 +1,6 @@
-"""Whose certificates the command line trusts: the system's authorities, or one that a person has named or confirmed.
+"""The certificates that the command line trusts: the system's CAs, or one that the user has given or confirmed.
 
-What a person has confirmed is kept for each control plane, beside the token, and outlives signing out.
+A confirmed CA is stored for each control plane, beside the token, and is kept after signing out.
 """
 
 import contextlib
@@ -27,7 +27,7 @@ DEADLINE = 10.0
 
 @dataclass(frozen=True)
 class Shown:
-    """The certificate that a server shows, and what to trust so that it counts."""
+    """The certificate that a server presents, and the anchor needed to trust it."""
 
     #: SHA-256 in hex, as ``nanny-ops certificate show`` prints it.
     sha256: str
@@ -72,7 +72,7 @@ def origin(url: str) -> str:
 
 
 def look(url: str) -> Shown:
-    """Return what the server at an https address shows, believing nothing yet. Raises Unreachable."""
+    """Return the certificate of the server at an https address, without verifying it. Raises Unreachable."""
     parts = urlsplit(url)
     unverified = ssl.create_default_context()
     unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
@@ -92,7 +92,7 @@ def look(url: str) -> Shown:
 def _authority(secured: ssl.SSLSocket) -> bytes:
     """Return the last certificate of the chain if the server has sent more than its own.
 
-    The handshake proves that all of them come from whoever holds the first one's key.
+    The handshake proves that all of them come from the holder of the first one's key.
     """
     sent: Any = getattr(secured, "get_unverified_chain", None)  # since Python 3.13
     if sent is not None:

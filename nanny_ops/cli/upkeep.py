@@ -29,7 +29,7 @@ COLUMNS: dict[str, Column] = {
 
 @app.callback()
 def upkeep() -> None:
-    """Stand between the noun and its only verb, which Typer would leave out otherwise."""
+    """Keep the noun's only verb a subcommand; Typer would omit it otherwise."""
 
 
 @app.command("list")
@@ -50,7 +50,7 @@ def list_upkeep(
 
 
 def waiting(kept: Mapping[str, Any] | None) -> str:
-    """Write in one cell what waits for a guest: ``12 (3 security)``, ``none``, or ``?`` where nobody knows."""
+    """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
     if not kept or kept["state"] == "unknown":
         return "?"
     security = f" ({kept['security']} security)" if kept["security"] else ""

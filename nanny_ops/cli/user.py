@@ -1,4 +1,4 @@
-"""``nanny-ops user``: people's accounts, by the control plane where one is signed in, else straight in its database."""
+"""``nanny-ops user``: manage accounts through the API if signed in, otherwise directly in the local database."""
 
 import os
 from collections.abc import Mapping
@@ -31,7 +31,7 @@ BothFromStdin = Annotated[
     bool,
     typer.Option(
         "--password-stdin",
-        help="Read the new password from the first line of standard input; one's own: the present one from the first, "
+        help="Read the new password from the first line of standard input; one's own: the current one from the first, "
         "the new one from the second.",
     ),
 ]
@@ -122,7 +122,7 @@ def is_local(*, local: bool) -> bool:
 def accounts(*, local: bool) -> "Client | LocalUsers":
     """Return the control plane that is named or signed in to, else the database on this machine."""
     if is_local(local=local):
-        from nanny_ops.cli.local_user import LocalUsers  # a client's machine has no control plane to load
+        from nanny_ops.cli.local_user import LocalUsers  # the control plane is not installed on clients
 
         return LocalUsers()
     return credential.connect()

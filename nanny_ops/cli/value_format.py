@@ -1,4 +1,4 @@
-"""How any value is written for people: never as JSON, instants and sizes as they say them."""
+"""Format values for users: never as JSON, with readable times and sizes."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -10,7 +10,7 @@ from nanny_ops.protocol.units import size
 
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:00)")
 MIB = 1024 * 1024
-#: Seconds since 1970 from which on a number under such a key is an instant.
+#: Minimum seconds since 1970 for a number under such a key to count as a timestamp.
 EPOCH = 10**8
 
 
@@ -38,17 +38,17 @@ def label(key: str) -> str:
 
 
 def moment(stamp: str | None) -> str:
-    """Write an instant to the second, in UTC; None is nothing."""
+    """Format a timestamp to the second, in UTC; None is empty."""
     return parse_stamp(stamp).strftime("%Y-%m-%d %H:%M:%S") if stamp else ""
 
 
 def printable(text: str) -> str:
-    """Return a text without what could move the cursor or paint over a line."""
+    """Remove characters that could move the cursor or overwrite a line."""
     return "".join(sign if sign.isprintable() or sign in "\n\t" else "\N{REPLACEMENT CHARACTER}" for sign in text)
 
 
 def lasting(seconds: float) -> str:
-    """Write how long something takes or has lasted, in its two largest units: ``3 d 4 h``."""
+    """Format a duration in its two largest units: ``3 d 4 h``."""
     left, words = int(seconds), []
     for length, unit in ((86_400, "d"), (3600, "h"), (60, "min"), (1, "s")):
         count, left = divmod(left, length)

@@ -1,4 +1,4 @@
-"""``nanny-ops whoami``: as whom the next command asks, and where."""
+"""``nanny-ops whoami``: show the account and control plane that commands use."""
 
 import os
 from typing import Any

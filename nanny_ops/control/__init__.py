@@ -1,1 +1,1 @@
-"""The control plane: decides and remembers, never touches a machine."""
+"""The control plane: makes decisions and stores state; never accesses a machine directly."""

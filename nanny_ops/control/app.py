@@ -44,7 +44,7 @@ from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.protocol.clock import micros, now
 
 log = structlog.get_logger()
-#: Every module with a router, and the sections of the addresses that it serves.
+#: Every module with a router, and the path sections that it serves.
 SECTIONS = {
     **{f"nanny_ops.control.api.{name}": sections for name, sections in ROUTERS.items()},
     "nanny_ops.control.web.router": ("/console", "/device"),
@@ -65,7 +65,7 @@ def open_database(settings: Settings, keyring: Keyring | None = None) -> Databas
 
 
 def make_state(settings: Settings) -> State:
-    """Connect the parts; nothing runs yet."""
+    """Build the application state; nothing runs yet."""
     keyring = make_keyring(settings)
     database = open_database(settings, keyring)
     bus = Bus()
@@ -152,13 +152,13 @@ def create_app(settings: Settings) -> FastAPI:
     app = FastAPI(
         title="nanny-ops",
         version=__version__,
-        summary="Patch Proxmox VE clusters safely, and find out why a guest is ill.",
+        summary="Patch Proxmox VE clusters safely, and diagnose faults in guests.",
         lifespan=lifespan,
         redirect_slashes=False,
         generate_unique_id_function=lambda route: route.name,  # the function's name, such as list_guests
         docs_url=None,  # the built-in pages load scripts from foreign hosts, which no node's admin should run
         redoc_url=None,
-        # Read from the environment at every request otherwise; /metrics says what this process does.
+        # Otherwise read from the environment at every request; /metrics covers this process.
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.control = state
@@ -170,7 +170,7 @@ def create_app(settings: Settings) -> FastAPI:
 
 
 async def _open(state: State, runner: PlaybookRunner) -> None:
-    """Migrate, fill in what ships with the product, follow the log; requests get 503 until this is done."""
+    """Migrate, load the shipped data and follow the log; requests get 503 until this is done."""
     try:
         await asyncio.to_thread(prepare, state.database)
         await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
@@ -188,14 +188,14 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
 
 
 def prepare(database: Database) -> None:
-    """Bring a database to the newest revision with everything that ships with the product."""
+    """Migrate a database to the newest revision and load the shipped data."""
     schema.upgrade(database)
     database.write_now(lambda tx: teams.ensure_default(tx, micros(now())))
     database.write_now(lambda tx: script.ship(tx, now()))
 
 
 def configure_logging(settings: Settings) -> None:
-    """Write the log to stderr, for people or as JSON."""
+    """Write the log to stderr, as text or as JSON."""
     level = getattr(logging, settings.log_level.upper())
     renderer = (
         structlog.processors.JSONRenderer()

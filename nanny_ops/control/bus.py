@@ -14,7 +14,7 @@ class Bus:
         self._lock = threading.Lock()
 
     def listen(self, listener: Callable[[], None]) -> Callable[[], None]:
-        """Have ``listener`` called in this loop after each commit that logged events; return how to stop."""
+        """Call ``listener`` in this loop after each commit that logged events; return a function that unsubscribes."""
         with self._lock:
             self._listeners[listener] = asyncio.get_running_loop()
         return lambda: self._forget(listener)

@@ -16,9 +16,9 @@ from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
-#: Seconds between two rounds: at least, so that a burst of events costs one; at most, since the clock may jump.
+#: Minimum and maximum seconds between two rounds: a burst of events costs one round, and the clock may jump.
 SHORTEST_SLEEP, LONGEST_SLEEP = 0.1, 30.0
-#: When a step that has failed is tried again.
+#: Delay before a failed step is retried.
 RETRY = timedelta(seconds=10)
 
 
@@ -42,7 +42,7 @@ class Driver:
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def advance_due(self) -> float:
-        """Take a step of each order that is due; return the seconds until the next round. Raises Unavailable."""
+        """Advance each due order by one step; return the seconds until the next round. Raises Unavailable."""
         first, now = await self._database.read(wakeup.first), micros(self._clock())
         # Times that were computed while the clock was ahead may be far away; it may have jumped back before the start.
         if first is not None and (self._last_round is None or now < self._last_round):

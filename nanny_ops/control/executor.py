@@ -36,9 +36,9 @@ from nanny_ops.protocol.clock import micros, now
 log = structlog.get_logger()
 #: Seconds that a lease lasts, and between two renewals.
 LEASE, RENEW = 15, 3
-#: Seconds to pause after a read without news: every event of the fleet wakes the executor.
+#: Seconds to pause after a read that found nothing new: every event of the fleet wakes the executor.
 APART = 0.02
-#: Starts of one job at most: it may be the job that kills the process.
+#: Maximum starts of one job, since the job itself may be what kills the process.
 STARTS = 10
 
 
@@ -70,7 +70,7 @@ class Executor:
     performers: Mapping[str, Performer] = field(default_factory=lambda: JOBS)
     _holder: str = field(default_factory=lambda: secrets.token_hex(16))
     _tasks: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
-    #: Jobs that are writing their end, which must not be taken for a cancellation.
+    #: Jobs that are storing their result, which must not be mistaken for a cancellation.
     _ending: set[str] = field(default_factory=set)
     _more: asyncio.Event = field(default_factory=asyncio.Event)
     _loop: "asyncio.Task[None] | None" = None
@@ -170,7 +170,7 @@ class Executor:
             job = Job(order, self.database, self.settings, self.clock, self.models)
             result: dict[str, Any] = await self._modules[name].perform(job)
         except NannyError as error:
-            if type(error) is Unavailable:  # the database is away; the job continues when its lease has lapsed
+            if type(error) is Unavailable:  # the database is unavailable; the job continues when its lease has lapsed
                 raise
             return error
         except Exception as error:  # a defect fails one job, with a trace in the log only

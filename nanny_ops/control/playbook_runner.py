@@ -1,4 +1,4 @@
-"""Starts runs of playbooks, follows them into the event log, and finds them again after a restart."""
+"""Starts playbook runs, copies their events to the event log, and reattaches to them after a restart."""
 
 import asyncio
 import contextlib
@@ -37,14 +37,14 @@ BUSY, IDLE = 0.5, 5.0
 APART = 0.1
 #: Seconds between two sweeps for old and abandoned runs.
 SWEEP = 600.0
-#: How long a supervisor may take to begin, how often it is started, and how long it may take to end when it must.
+#: Time for a supervisor to start, maximum attempts to start it, and time for it to exit when asked to.
 BIRTH, TRIES, GRACE = timedelta(seconds=30), 3, timedelta(seconds=60)
-LOST = "Its process is gone and left no result; what it did until then stands in its events. It is never run again."
+LOST = "Its process is gone and left no result; its events show what it did until then. It is never run again."
 
 
 @dataclass
 class Watched:
-    """What this process knows of a run that goes on: how far it has read, and when it started a supervisor."""
+    """The state of an active run in this process: how far it has read, and when it started a supervisor."""
 
     offset: int = 0
     skip: int = 0
@@ -54,7 +54,7 @@ class Watched:
 
 @dataclass
 class PlaybookRunner:
-    """Carries out the runs of one data directory; of several processes with the same one, one does."""
+    """Executes the runs of one data directory; if several processes share it, only one does."""
 
     database: Database
     folders: Folders
@@ -74,13 +74,13 @@ class PlaybookRunner:
         self._task = asyncio.create_task(self._run_forever())
 
     async def stop(self) -> None:
-        """End; runs that go on are found again by the next one."""
+        """Stop; the next runner reattaches to active runs."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def step(self) -> bool:
-        """Look once at every run that has not ended; return whether one goes on."""
+        """Poll each open run once; return whether any is still active."""
         found = await self.database.read(lambda tx: store.open_of(tx, self.folders.home))
         going = [run for run in found if run.status == Status.RUNNING and await self._follow(run)]
         for run in found:
@@ -91,7 +91,7 @@ class PlaybookRunner:
         return bool(going)
 
     async def sweep(self) -> None:
-        """Drop what is old, and end what nobody follows any more."""
+        """Delete old runs, and end abandoned ones."""
         home = self.folders.home
         for run in await self.database.write(lambda tx: service.abandon(tx, home, self.clock())):
             operations.count_end(self.counts, run)
@@ -119,7 +119,7 @@ class PlaybookRunner:
                 self._lock.close()
 
     async def _round(self) -> bool:
-        """Do what is to be done, if no other process does it."""
+        """Do one round, unless another process holds the lock."""
         if self._lock is None:
             self._lock = await asyncio.to_thread(self.folders.alone)
         if self._lock is None:
@@ -133,10 +133,10 @@ class PlaybookRunner:
     async def _guarded(self) -> bool:
         try:
             return await self._round()
-        except NannyError as error:  # the database is away for a moment
-            log.warning("playbook runs not looked at", reason=error.message)
-        except Exception as error:  # a runner that ends leaves every run without a listener
-            log.error("playbook runs not looked at", exc_info=error)
+        except NannyError as error:  # the database is temporarily unavailable
+            log.warning("playbook runs not polled", reason=error.message)
+        except Exception as error:  # without this task no run would be followed
+            log.error("playbook runs not polled", exc_info=error)
         return False
 
     async def _begin(self, run: Operation) -> bool:
@@ -157,15 +157,15 @@ class PlaybookRunner:
             await asyncio.to_thread(folder.prepare, order, inventory, given, spec.host_keys, key)
             await asyncio.to_thread(self.launch, folder, token)
         except (NannyError, OSError) as error:
-            await self._end(run, Ending(outcome=RunOutcome.REFUSED, reason=f"It could not be begun: {error}"))
+            await self._end(run, Ending(outcome=RunOutcome.REFUSED, reason=f"It could not be started: {error}"))
             return False
-        log.info("playbook run begun", id=run.id, playbook=spec.playbook, check=spec.check, excluded=len(excluded))
+        log.info("playbook run started", id=run.id, playbook=spec.playbook, check=spec.check, excluded=len(excluded))
         return True
 
     def _order(self, run: Operation, has_own_key: bool) -> tuple[Entry, Order]:
-        """Return the playbook and the supervisor's order; ``has_own_key`` where the run's folder has the team's key.
+        """Return the playbook and the supervisor's order; ``has_own_key`` if the run's folder has the team's key.
 
-        Raises NannyError where what was ordered cannot be had any more.
+        Raises NannyError if the ordered playbook is no longer available.
         """
         require_ansible()
         require_readable(self.settings)
@@ -196,7 +196,7 @@ class PlaybookRunner:
         )
 
     async def _follow(self, run: Operation) -> bool:
-        """Read what is new; return whether the run goes on."""
+        """Read new events; return whether the run is still active."""
         watched = self._watched.setdefault(run.id, Watched(skip=progress_of(run).events))
         folder = self.folders.of(run.id)
         kept = await asyncio.to_thread(folder.is_kept)  # checked first: the files of a dead process are final
@@ -229,7 +229,7 @@ class PlaybookRunner:
         return since.total_seconds() >= service.FOLLOWED_EVERY
 
     async def _revive(self, run: Operation, watched: Watched) -> bool:
-        """Start the supervisor of a run anew that has not begun: it begins once, however often it is started."""
+        """Restart the supervisor of a run that has not begun; the run begins only once, however often this is done."""
         if watched.started is not None and self.clock() - watched.started < BIRTH:
             return True
         if watched.tries >= TRIES:
@@ -239,7 +239,7 @@ class PlaybookRunner:
         return False
 
     async def _press(self, run: Operation, folder: Folder) -> None:
-        """Ask the supervisor to end where somebody wants that; kill it where it does not, or is over its time."""
+        """Ask the supervisor of a cancelled run to exit; kill it if it does not, or if it is over its time limit."""
         requested = progress_of(run).cancel_requested_at
         if requested and not folder.cancelled:
             await asyncio.to_thread(folder.cancel)
@@ -259,8 +259,8 @@ def _named(path: Path | None) -> str:
 
 
 def _waits(run: Operation, going: Sequence[Operation]) -> bool:
-    """Return whether a run that changes something has to wait for one of its team that does.
+    """Return whether a run that makes changes must wait for another such run of its team.
 
-    Which hosts a pattern in a playbook means is not known before it runs, so that none but the whole team is held.
+    The hosts that a playbook's patterns match are unknown before it runs, so the lock covers the whole team.
     """
     return spec_of(run).changes and any(spec_of(other).changes and other.team_id == run.team_id for other in going)

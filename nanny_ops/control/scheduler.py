@@ -1,4 +1,4 @@
-"""The ticker: expiries and retention. What is due is decided by services; APScheduler only knocks."""
+"""Periodic tasks: expiry and retention. The services decide what is due; APScheduler only triggers them."""
 
 import asyncio
 import logging
@@ -38,20 +38,20 @@ from nanny_ops.protocol.clock import micros, now
 log = structlog.get_logger()
 #: Seconds between two sweeps for expired operations, and for old rows.
 EXPIRY_INTERVAL = 5
-#: Seconds between two looks for silent agents, and for hours of usage to roll up.
+#: Seconds between two checks for silent agents, and for hours of usage to roll up.
 FLEET_INTERVAL = 60
 RETENTION_INTERVAL = 600
-#: Seconds that the writer belongs to others between two steps of a long retention.
+#: Seconds for which the writer is left to others between two steps of a long retention run.
 RETENTION_PAUSE = 0.1
-#: Hours of single clusters that one tick rolls up at most.
+#: Maximum number of cluster-hours that one tick rolls up.
 ROLLED_AT_ONCE = 500
-#: Seconds after which a result that was being received and no longer grows counts as given up.
+#: Seconds after which a partial result upload that no longer grows counts as abandoned.
 ABANDONED = 3600
 
 
 @dataclass(frozen=True)
 class Ticker:
-    """What the ticks work on."""
+    """The dependencies of the periodic tasks."""
 
     database: Database
     settings: Settings
@@ -105,7 +105,7 @@ async def _retain(ticker: Ticker) -> None:
 
 
 async def _prune(ticker: Ticker) -> None:
-    """Drop old operations in steps; whichever control plane comes first takes a row, others pass it over."""
+    """Delete old operations in steps; control planes skip rows that another one has locked."""
     outputs, settings = Outputs(ticker.settings.data_dir), ticker.settings
     steps: dict[str, Callable[[Tx], int]] = {
         "outputs": lambda tx: retention.forget_outputs(tx, outputs, settings, ticker.clock()),
@@ -158,7 +158,7 @@ async def _remove_snapshots(ticker: Ticker) -> None:
 
 
 async def _roll_up(ticker: Ticker) -> None:
-    """Compute beside the writer, and give the writer to others between the steps."""
+    """Compute outside the writer, and release the writer between steps."""
     for _ in range(ROLLED_AT_ONCE):
         now = ticker.clock()
         progress = await ticker.database.read(partial(rollup.due, now=now))

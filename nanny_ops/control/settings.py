@@ -23,7 +23,7 @@ def _check_base_url(url: str) -> str:
 
 
 def origin_of(url: str) -> str:
-    """Return the origin of an HTTP URL as browsers write it, or an empty text for anything else."""
+    """Return the origin of an HTTP URL as browsers write it, or an empty string for anything else."""
     match = re.match(r"(https?)://([a-z0-9_.-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?(?:[/?#]|\Z)", url.lower())
     if match is None:
         return ""
@@ -164,10 +164,10 @@ class Settings(BaseModel):
         "on", description="Remove expired snapshots automatically; off leaves them until a user removes them."
     )
     patch_rest_failures: int = Field(
-        3, ge=1, description="Technical failures in a row after which a node rests: its orders of batches wait."
+        3, ge=1, description="Technical failures in a row after which a node is paused: its batch orders wait."
     )
     patch_rest_seconds: int = Field(
-        900, ge=1, description="Seconds that a node rests before one of its orders is tried."
+        900, ge=1, description="Seconds that a node is paused before one of its orders is tried."
     )
     backup_dir: Path = Field(Path("/var/backups/nanny-ops"), description="Directory for backups.")
     backup_keep: int = Field(14, ge=1, description="Number of backups to keep; the oldest are deleted.")
@@ -316,7 +316,7 @@ class Setting:
     help: str
 
 
-#: What the types of settings are called in the documentation; of those with choices the choices are.
+#: Names of the types of settings in the documentation; settings with choices list those instead.
 KINDS: dict[Any, str] = {
     Path: "path",
     str: "text",

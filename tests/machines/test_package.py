@@ -157,7 +157,7 @@ def test_it_registers_with_a_token_and_reports(node: Node) -> None:
     node.machine.must("chmod", "0600", "/root/token")
     said = node.machine.must("nanny-agent", "register", "--token-file", "/root/token")
     assert "systemctl enable --now nanny-agent" in said
-    assert "The helper goes by these keys" in said
+    assert "The helper trusts these keys" in said
     owners = node.machine.must("find", "/var/lib/nannyagent", "-printf", "%u %m %p\\n").splitlines()
     assert {line.split()[0] for line in owners} == {"nannyagent"}, owners
     node.machine.must("systemctl", "enable", "--now", "nanny-agent")

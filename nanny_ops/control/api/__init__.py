@@ -1,7 +1,7 @@
 """The HTTP edge: parse, authorize, call one service, render. One file per noun."""
 
-#: Each module with a ``router``, and the sections of the addresses that it serves; see :mod:`.router_loader`. A request
-#: is compared with the routes in this order, so those come first that agents use again and again.
+#: Each module with a ``router``, and the path sections that it serves; see :mod:`.router_loader`. Routes are matched in
+#: this order, so those that agents use most come first.
 ROUTERS: dict[str, tuple[str, ...]] = {
     "proxmox": ("/api/proxmox",),
     "inventory": ("/api/proxmox",),

@@ -1,4 +1,4 @@
-"""Dependencies of the chat and operator APIs: who is asking, within which rate limit."""
+"""Dependencies of the chat and operator APIs: authentication and rate limits."""
 
 from typing import Annotated
 
@@ -17,7 +17,7 @@ STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
 
 
 def count_request(request: Request, caller: str) -> None:
-    """Count a request against the general limit of a person or an address. Raises RateLimited."""
+    """Count a request against the general limit of a user or an address. Raises RateLimited."""
     control = state_of(request)
     admit(request.scope, control.limits.hit(per_minute(control.settings.rate_limit_requests), "general", caller))
 
@@ -70,11 +70,11 @@ async def _invalid_is_400(request: Request) -> None:
     request.state.invalid_status = 400
 
 
-#: A person within the general limit.
+#: A user within the general limit.
 AsUser = Annotated[Person, Depends(_user)]
-#: A person who starts a run. A token needs only the scope ``read``, since a run changes nothing without an approval.
+#: A user who starts a run. A token needs only the scope ``read``, since a run changes nothing without an approval.
 AsAsker = Annotated[Person, Depends(_asker)]
-#: A person at an event stream, which a browser opens with a ticket or a cookie.
+#: A user of an event stream, which a browser opens with a ticket or a cookie.
 AsListener = Annotated[Person, Depends(_listener)]
 #: For ``dependencies``: the general limit by address, on a route without sign-in.
 LIMITED_BY_ADDRESS = Depends(_anybody)

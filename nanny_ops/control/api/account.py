@@ -27,9 +27,7 @@ CHANGES: dict[str, Any] = {
     "another role": {"value": {"role": "viewer"}},
     "may not sign in": {"value": {"disabled": True}},
 }
-ALLOWED: dict[int | str, dict[str, Any]] = {
-    403: {"description": "Needs the role admin, and of a token the scope admin"}
-}
+ALLOWED: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin; a token needs the scope admin"}}
 MISSING: dict[int | str, dict[str, Any]] = {**ALLOWED, 404: {"description": "No such account or team"}}
 SPARED: dict[int | str, dict[str, Any]] = {
     **MISSING,

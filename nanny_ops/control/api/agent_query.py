@@ -1,4 +1,4 @@
-"""Placing orders by what agents say now, not by what they said minutes ago."""
+"""Place orders by the agents' current policies, not by those reported minutes ago."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
@@ -11,7 +11,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict
 
 T = TypeVar("T")
-#: Seconds in which an agent must have answered, and between two looks whether it has.
+#: Seconds to wait for an agent's answer, and between two polls for it.
 PATIENCE, LOOK_EVERY = 5.0, 0.1
 
 
@@ -25,7 +25,7 @@ async def place(control: State, step: Callable[[Tx], T]) -> T:
     """Run a step that places orders and return its result.
 
     If a reported policy forbids one, its agent is asked for the current policy and the step is run again.
-    Agents that lack a privilege are asked to look again, without waiting for them.
+    Agents that lack a privilege are asked to check their privileges again, without waiting for them.
     """
 
     def finish(tx: Tx, ordered: Collection[str]) -> None:
@@ -35,7 +35,7 @@ async def place(control: State, step: Callable[[Tx], T]) -> T:
 
 
 async def plan(control: State, step: Callable[[Tx], T]) -> T:
-    """Do the same with a step that only reads: nobody else's writes wait for it."""
+    """Do the same for a read-only step, which blocks no writes."""
     return await _run(control, control.database.read, step, lambda _tx, _ordered: None)
 
 
@@ -66,7 +66,7 @@ async def _run(
 
 
 def _ask_for_rights(control: State, tx: Tx, ordered: Collection[str]) -> None:
-    """Ask each agent once a minute: a reading of Proxmox VE is dearer than an order."""
+    """Ask each agent at most once a minute: a reading of Proxmox VE costs more than an order."""
     now = control.clock()
     due = {agent_id for agent_id in ordered if not control.asked.of(agent_id, now.timestamp())}
     for agent_id in due:

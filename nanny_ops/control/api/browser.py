@@ -40,7 +40,7 @@ def set_cookie(request: Request, name: str, value: str, seconds: int, path: str 
 
 
 def session_token(request: Request) -> str:
-    """Return the token in the session cookie, or an empty text."""
+    """Return the token in the session cookie, or an empty string."""
     return request.cookies.get(host_cookie(request), "") if "cookie" in request.headers else ""
 
 
@@ -63,7 +63,7 @@ async def check_csrf(request: Request) -> None:
 
 
 def check_origin(request: Request) -> None:
-    """Raise Forbidden if a browser says that a page of another origin has sent the request."""
+    """Raise Forbidden if a browser reports that the request comes from another origin."""
     site, origin = request.headers.get("sec-fetch-site"), request.headers.get("origin")
     if not (site in {"same-origin", "none"} if site else origin is None or is_own_origin(request, origin)):
         raise Forbidden("This request comes from another site. Open the console and try again there.")
@@ -76,10 +76,10 @@ def is_own_origin(request: HTTPConnection, origin: str) -> bool:
 
 
 def host_of(url: str) -> str:
-    """Return the host of an HTTP URL, or an empty text."""
+    """Return the host of an HTTP URL, or an empty string."""
     try:
         return urlsplit(origin_of(url)).hostname or ""
-    except ValueError:  # brackets around what is no IPv6 address
+    except ValueError:  # brackets without an IPv6 address
         return ""
 
 

@@ -31,7 +31,7 @@ class ConfigLimits(BaseModel):
 
 
 class PublicConfig(BaseModel):
-    """What a client may know before it signs in."""
+    """The configuration that is available without sign-in."""
 
     environment: str
     features: ConfigFeatures

@@ -30,7 +30,7 @@ class Envelope(BaseModel, Generic[T]):
 
 @dataclass(frozen=True)
 class Slice:
-    """Which rows are wanted, and in which form."""
+    """The requested rows and response format."""
 
     request: Request
     response: Response
@@ -56,8 +56,8 @@ def slicing(usual: int = 20, most: int = 100) -> Any:
         request: Request,
         response: Response,
         *,
-        limit: Annotated[int, Query(ge=1, le=most, description="Rows of this page.")] = usual,
-        offset: Annotated[int, Query(ge=0, le=2**31, description="Rows left out before it.")] = 0,
+        limit: Annotated[int, Query(ge=1, le=most, description="Rows per page.")] = usual,
+        offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
         skip: Annotated[int, Query(ge=0, le=2**31, description="Another name for offset.")] = 0,
         envelope: Annotated[bool, Query(description="Answer with data and pagination.")] = False,
     ) -> Slice:

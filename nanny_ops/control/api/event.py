@@ -1,4 +1,4 @@
-"""What has happened in the fleet: a list for looking back, a stream for following."""
+"""Fleet events: a list of past events and a stream of new ones."""
 
 from functools import partial
 from typing import Annotated, Any
@@ -18,11 +18,11 @@ from nanny_ops.errors import RateLimited
 from nanny_ops.protocol.fleet import FleetEvent
 
 router = APIRouter(prefix="/api/proxmox/events", tags=["proxmox"])
-#: Streams one person may hold open.
+#: Maximum open streams per user.
 PER_PERSON = 20
 LIMITED: dict[int | str, dict[str, Any]] = {
     **STREAM,
-    429: {"description": f"More than {PER_PERSON} streams of one person"},
+    429: {"description": f"More than {PER_PERSON} streams of one user"},
 }
 
 
@@ -31,11 +31,11 @@ async def list_events(
     who: AsPerson,
     control: Control,
     page: Paging,
-    kind: Annotated[str, Query(max_length=64, description="guest.started, or guest for all of guests")] = "",
+    kind: Annotated[str, Query(max_length=64, description="guest.started, or guest for all guest events")] = "",
     about: Annotated[str, Query(max_length=255, description="An object such as lxc/101 or node/pve1")] = "",
-    after: Annotated[int, Query(ge=0, le=2**62, description="Only events behind this seq")] = 0,
+    after: Annotated[int, Query(ge=0, le=2**62, description="Only events after this seq")] = 0,
 ) -> Listed[dict[str, Any]]:
-    """List what has happened, newest first; ``seq`` is the order, and what the stream goes on from."""
+    """List events, newest first; ``seq`` gives their order and the position from which the stream resumes."""
     demand("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
     found, total = await control.database.read(
         lambda tx: service.page(tx, who, page.limit, page.offset, kind, about, after)
@@ -51,14 +51,14 @@ async def stream_events(
     peer: Peer,
     last_event_id: Annotated[str | None, Header(max_length=32)] = None,
 ) -> StreamResponse:
-    """Follow what happens, as server-sent events ``record``.
+    """Stream events as server-sent events of type ``record``.
 
-    With Last-Event-ID what was missed comes first, or one ``gap`` where it is not kept any more. It ends with the
-    token.
+    With Last-Event-ID, missed events come first, or one ``gap`` if they are no longer stored. The stream ends when the
+    token does.
     """
     if control.streams.owned(who.id) >= PER_PERSON:
         add_quota_headers(request.scope, Quota(PER_PERSON, 0, control.clock().timestamp() + SHARED_LIFETIME))
-        raise RateLimited("Too many streams of yours are open; close one.", retry_after=60)
+        raise RateLimited("You have too many open streams; close one.", retry_after=60)
     seen = position_of(last_event_id)
     opened = control.streams.open(peer, who.id, seen)
     control.streams.share(opened, who.id, [subject(team) for team in who.teams], (TOPIC,))

@@ -1,4 +1,4 @@
-"""The fleet for Prometheus."""
+"""Fleet metrics for Prometheus."""
 
 from typing import Annotated
 

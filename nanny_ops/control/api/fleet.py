@@ -1,4 +1,4 @@
-"""Clusters, nodes, guests, storages and failed tasks: what people may look up."""
+"""List and show clusters, nodes, guests, storages and failed tasks."""
 
 from collections.abc import Callable
 from typing import Annotated, Any, Literal, get_args
@@ -21,7 +21,7 @@ router = APIRouter(prefix="/api/proxmox", tags=["proxmox"])
 UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "Not found in your teams"}}
 ELSEWHERE: dict[int | str, dict[str, Any]] = {404: {"description": "No cluster or node of that name in your teams"}}
 Word = Annotated[str, Query(max_length=255)]
-Gone = Annotated[bool, Query(description="Those that are gone, instead of those that are there")]
+Gone = Annotated[bool, Query(description="List objects that are gone instead of existing ones")]
 FactState = Annotated[
     Literal["", "ok", "absent", "forbidden", "failed", "stale"],
     Query(description="Only objects with a reported section in this state"),
@@ -70,13 +70,13 @@ async def list_guests(
     lock: Word = "",
     template: bool | None = None,
     vmid: Annotated[int | None, Query(ge=1, le=999_999_999)] = None,
-    vmids: Annotated[str, Query(max_length=5000, description="Only guests with one of these numbers: 101,102")] = "",
+    vmids: Annotated[str, Query(max_length=5000, description="Only guests with one of these IDs: 101,102")] = "",
     fact: FactState = "",
     gone: Gone = False,
 ) -> Rows:
     """List guests; ``cluster`` is a cluster's id or name, ``name`` a part of the guest's name.
 
-    ``status`` unknown finds those of which nobody can say; they are not among those that run or are stopped.
+    ``status`` unknown finds guests whose state cannot be determined; they count as neither running nor stopped.
     """
     demand("status", status, get_args(GuestStatus))
     now = control.clock()
@@ -128,7 +128,7 @@ async def list_tasks(
     about: Word = "",
     id_prefix: IdPrefix = "",
 ) -> Rows:
-    """List tasks that failed, newest first; ``kind`` is vzdump, qmigrate and so on, ``about`` a guest's number."""
+    """List tasks that failed, newest first; ``kind`` is vzdump, qmigrate and so on, ``about`` a guest's ID."""
     now = control.clock()
     wanted = TaskFilter(cluster=cluster, node=node, kind=kind, about=about, id_prefix=id_prefix)
     return await _list(control, page, lambda tx: fleet.tasks(tx, who, page.limit, page.offset, wanted, now))
@@ -136,25 +136,25 @@ async def list_tasks(
 
 @router.get("/clusters/{key}", response_model=wire.ClusterDetail, responses=UNKNOWN)
 async def get_cluster(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
-    """Show one cluster, with everything that was reported of it and how well each part is known."""
+    """Show one cluster with all reported data and the quality of each section."""
     return await control.database.read(lambda tx: fleet.cluster(tx, who, key, control.clock()))
 
 
 @router.get("/nodes/{key}", response_model=wire.NodeDetail, responses=UNKNOWN)
 async def get_node(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
-    """Show one node, with everything that was reported of it and how well each part is known."""
+    """Show one node with all reported data and the quality of each section."""
     return await control.database.read(lambda tx: fleet.node(tx, who, key, control.clock()))
 
 
 @router.get("/guests/{key}", response_model=wire.GuestDetail, responses=UNKNOWN)
 async def get_guest(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
-    """Show one guest, with everything that was reported of it and how well each part is known."""
+    """Show one guest with all reported data and the quality of each section."""
     return await control.database.read(lambda tx: fleet.guest(tx, who, key, control.clock()))
 
 
 @router.get("/storages/{key}", response_model=wire.StorageDetail, responses=UNKNOWN)
 async def get_storage(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
-    """Show one storage and how well it is known."""
+    """Show one storage and the quality of its data."""
     return await control.database.read(lambda tx: fleet.storage(tx, who, key, control.clock()))
 
 

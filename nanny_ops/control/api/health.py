@@ -1,4 +1,4 @@
-"""Whether the control plane lives, is ready, and what it counts."""
+"""Liveness, readiness and process metrics of the control plane."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ class Liveness(BaseModel):
 
 
 class Readiness(BaseModel):
-    """Whether everything that is required answers, and each check with its result."""
+    """Whether all required dependencies respond, and the result of each check."""
 
     ready: bool
     checks: dict[str, str]
@@ -54,10 +54,10 @@ async def get_health(control: Control) -> JSONResponse:
 @router.get(
     "/health/ready",
     response_model=Readiness,
-    responses={503: {"description": "Something required is missing; see checks"}},
+    responses={503: {"description": "A required dependency is unavailable; see checks"}},
 )
 async def get_readiness(control: Control) -> JSONResponse:
-    """Return whether everything that is required answers; each check has two seconds."""
+    """Return whether all required dependencies respond; each check has two seconds."""
     checks: dict[str, Any] = {
         "database": await _database(control),
         "event_log": "following" if control.phase == "ready" else control.phase,
@@ -77,7 +77,7 @@ async def get_chat_health() -> Liveness:
 
 @router.get("/health/dependencies")
 async def get_dependencies(request: Request, control: Control) -> DependencyReport:
-    """Ask the database, the models and the identity provider. Needs a token, except on loopback without a proxy."""
+    """Check the database, the models and the identity provider. Needs a token, except on loopback without a proxy."""
     who = None if browser.is_local(request) and "authorization" not in request.headers else await person(request)
     checker = getattr(request.app.state, "checker", None) or Checker(control.database, control.settings)
     request.app.state.checker = checker

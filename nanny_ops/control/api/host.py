@@ -1,4 +1,4 @@
-"""Hosts and guests for inventories: many in one answer."""
+"""Hosts and guests in bulk, for inventories."""
 
 from typing import Annotated, Any
 
@@ -18,15 +18,15 @@ LISTED: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow]}}
 async def list_hosts(
     who: AsPerson,
     control: Control,
-    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows of this page.")] = USUAL,
-    offset: Annotated[int, Query(ge=0, le=2**31, description="Rows left out before it.")] = 0,
+    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows per page.")] = USUAL,
+    offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
 ) -> Response:
-    """List hosts with an agent and their guests, with all that is known of them and who carries out orders for them.
+    """List hosts with an agent and their guests, with all known data and the agent that runs their orders.
 
-    Those that were revoked or are gone are left out.
+    Revoked hosts and guests that are gone are omitted.
     """
     now = control.clock()
     found, total = await control.database.read(lambda tx: service.page(tx, who, limit, offset, now))
-    # Written at once: to check a thousand rows of our own once more would take longer than all the rest.
+    # Serialize directly: validating a thousand of our own rows again would take longer than the rest of the request.
     body = {"items": [vars(row) for row in found], "total": total, "limit": limit, "offset": offset}
     return Response(to_json(body), media_type="application/json", headers={"X-Total-Count": str(total)})

@@ -1,4 +1,4 @@
-"""What every request passes: an id, a version header, the gate while starting or draining, and the counters.
+"""Middleware for every request: request id, version header, 503 while starting or draining, and counters.
 
 Plain ASGI: a wrapped request object per call would cost more than the rest of the ingest path together.
 """
@@ -23,16 +23,16 @@ from nanny_ops.control.api.state import State
 from nanny_ops.errors import BodyLate, NannyError, TooLarge, Unavailable
 
 OPEN_WHILE_STARTING = ("/health", "/health/ready", "/metrics")
-#: Bytes of a body that a framework reads into memory, asked or not, before anybody knows who sends it; a script of
-#: 1 MiB written with escapes fits.
+#: Maximum bytes of a body, which the framework reads into memory before authentication. A script of 1 MiB fits, even
+#: with escapes.
 BODY_CAP = 8 * 1024 * 1024
-#: Ends of addresses that stream to disk, with a cap of their own, once they know the sender.
+#: Suffixes of paths that stream to disk after authentication, with their own cap.
 STREAMED = ("/results", "/result", "/api/releases")
-#: Names requests in logs; a system call for each would hand the interpreter to another thread, and wait to get it back.
-_ids = random.Random(os.urandom(32))  # noqa: S311  nothing is kept secret by them
+#: Generates request ids for logs. A system call for each id would release the GIL and wait to get it back.
+_ids = random.Random(os.urandom(32))  # noqa: S311  request ids are not secret
 _VERSION_HEADER = (b"x-api-version", API_VERSION.encode())
 _STREAM = (b"content-type", b"text/event-stream; charset=utf-8")
-#: Answers hold tokens and what only their reader may see; an endpoint may say otherwise (RFC 6749, section 5.1).
+#: Responses contain tokens and private data; an endpoint may override this (RFC 6749, section 5.1).
 _UNSTORED = (b"cache-control", b"no-store")
 
 
@@ -47,7 +47,7 @@ class Gate:
         patience: float = PATIENCE,
         load: Callable[[str], None] = lambda _path: None,
     ) -> None:
-        """Let requests through to ``app`` while ``state`` is ready; a body must arrive in ``patience`` seconds."""
+        """Pass requests to ``app`` while ``state`` is ready; a body must arrive within ``patience`` seconds."""
         self._app = app
         self._patience = patience
         self._state = state
@@ -87,7 +87,7 @@ class Gate:
             await self._app(scope, _capped(receive, self._patience), call.send)
 
     def count(self, method: str, status: int, seconds: float | None) -> None:
-        """Count an answer, and how long it took unless it is a stream."""
+        """Count a response, and record its duration unless it is a stream."""
         answered = self._answered.get((method, status))
         if answered is None:
             answered = self._answered[method, status] = self._state.counts.requests.labels(method, str(status))
@@ -108,9 +108,9 @@ def _announced(scope: Scope) -> int:
 
 
 def _capped(receive: Receive, patience: float) -> Receive:
-    """Count what comes without an announced length, and end it with 413 beyond the cap and with 408 when it is late.
+    """Count the bytes of a body without Content-Length; fail with 413 beyond the cap and with 408 if it is late.
 
-    What is waited for after the body is the end of the connection: that may take as long as an answer streams.
+    After the body, a receive waits for the disconnect, which may take as long as the response streams.
     """
     size = 0
     coming = True
@@ -120,7 +120,7 @@ def _capped(receive: Receive, patience: float) -> Receive:
         nonlocal size, coming
         if not coming:
             return await receive()
-        # HTTPException is the one error that the framework's reading lets pass.
+        # HTTPException is the only error that the framework's body parser propagates.
         try:
             async with asyncio.timeout_at(until):
                 message = await receive()

@@ -1,4 +1,4 @@
-"""The OpenAPI document: what FastAPI finds out by itself, and how every refusal looks."""
+"""The OpenAPI document: what FastAPI generates, completed with the error responses."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from fastapi.openapi.utils import get_openapi
 
 from nanny_ops.control.api.problem import FLAT
 
-#: Addresses that need no token.
+#: Paths that need no token.
 SIGN_IN = frozenset(
     {
         "/api/auth",
@@ -20,7 +20,7 @@ SIGN_IN = frozenset(
     }
 )
 PUBLIC = frozenset({"/health", "/health/ready", "/metrics", "/api/health", "/api/config", "/api/auth/config"}) | SIGN_IN
-#: Addresses where a token may be given but need not be.
+#: Paths where a token is optional.
 OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent"), ("get", "/health/dependencies")})
 INSTANT = "2026-01-31T02:00:00.000Z"
 MEANINGS = {
@@ -37,7 +37,7 @@ Operation = dict[str, Any]
 
 
 def install(app: FastAPI) -> None:
-    """Have this app answer ``/openapi.json`` with the completed document."""
+    """Serve the completed document at ``/openapi.json``."""
 
     def openapi() -> dict[str, Any]:
         if app.openapi_schema is None:
@@ -51,7 +51,7 @@ def install(app: FastAPI) -> None:
 
 
 def complete(document: dict[str, Any]) -> dict[str, Any]:
-    """Add tokens, refusals and their bodies to every operation, and name the schemas for people."""
+    """Add security schemes and error responses to every operation, and give the schemas readable names."""
     document = _named(document)
     parts = document.setdefault("components", {})
     parts["securitySchemes"] = {"bearer": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}}
@@ -62,12 +62,12 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
             _refuse(path, operation)
     text = json.dumps(document)
     for name in [name for name in parts["schemas"] if f'/schemas/{name}"' not in text]:
-        del parts["schemas"][name]  # FastAPI's own errors, and answers that a route describes itself
+        del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
     return document
 
 
 def _named(document: dict[str, Any]) -> dict[str, Any]:
-    """Call pages of Agent AgentList instead of Listed_Agent_."""
+    """Name the page schema of Agent AgentList instead of Listed_Agent_."""
     text = json.dumps(document)
     for found, name in (
         (r"Listed_(\w+?)(?:Row)?_", r"\1List"),
@@ -91,7 +91,7 @@ def _secure(path: str, method: str, operation: Operation) -> None:
 def _refuse(path: str, operation: Operation) -> None:
     responses = operation["responses"]
     flat = FLAT.keys() <= responses.keys()
-    for name in FLAT:  # each refusal is listed by its status
+    for name in FLAT:  # each error is listed by its status
         responses.pop(name, None)
     if flat or path in PUBLIC - SIGN_IN:
         responses.pop("422", None)
@@ -122,7 +122,7 @@ def _statuses(path: str, operation: Operation, *, flat: bool) -> set[int]:
 
 def _reference(operation: Operation, flat: bool) -> dict[str, Any]:
     schema = {"$ref": f"#/components/schemas/{'Flat' if flat else 'Nested'}Error"}
-    # An agent that asks an operator's address, or the reverse, reads errors in its own shape.
+    # An agent that calls an operator's route, or the reverse, gets errors in its own format.
     other = {"$ref": f"#/components/schemas/{'Nested' if flat else 'Flat'}Error"}
     return {"anyOf": [schema, other]} if operation.get("security") else schema
 

@@ -1,4 +1,4 @@
-"""An agent's work plane: what is open, and who may begin it."""
+"""Routes for agents: list open operations, claim them and renew their leases."""
 
 from typing import Annotated, Any, Literal
 
@@ -19,16 +19,18 @@ ANSWERS: dict[int | str, dict[str, Any]] = {
 }
 WAITS = {
     **ANSWERS,
-    423: {"description": "Another operation has the target, too many run, or another claim the lease; see Retry-After"},
+    423: {
+        "description": "The target is busy, too many operations run, or another claim holds the lease; see Retry-After"
+    },
 }
-FENCED = {**ANSWERS, 409: {"description": "Another holds the lease"}}
+FENCED = {**ANSWERS, 409: {"description": "Another claim holds the lease"}}
 
 
 @router.get("/api/agent/{agent_id}/operations", responses=ANSWERS)
 async def list_open_operations(
     agent_id: str, agent: AsAgent, control: Control, _state: Annotated[Literal["open"], Query(alias="state")] = "open"
 ) -> OpenOperations:
-    """List what the agent still has to do, oldest first; each item is a channel and a record."""
+    """List the agent's open operations, oldest first; each item is a channel and a record."""
     if agent_id != agent.id:
         raise Forbidden("An agent may only ask for its own operations.")
     return OpenOperations(items=await control.database.read(lambda tx: service.open_for(tx, agent)))
@@ -36,7 +38,7 @@ async def list_open_operations(
 
 @router.post("/api/operations/{operation_id}/ack", responses=WAITS)
 async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, control: Control) -> AckAnswer:
-    """Note that the agent has the order, or let it begin; ``proceed`` says whether it should go on."""
+    """Record that the agent has received the order, or start it; ``proceed`` says whether the agent should continue."""
     bounds = bounds_of(control.settings)
     reply = await control.database.write(
         lambda tx: lease.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
@@ -48,13 +50,13 @@ async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, co
 async def renew_operation_lease(
     operation_id: str, agent: AsAgent, control: Control, body: Renew | None = None
 ) -> AckAnswer:
-    """Renew the lease of a running operation; ``proceed`` says whether it should go on."""
+    """Renew the lease of a running operation; ``proceed`` says whether the agent should continue."""
     renewal, now = body or Renew(), control.clock()
     return await control.database.write(lambda tx: lease.renew(tx, agent, operation_id, renewal, now))
 
 
 def to_answer(control: State, reply: lease.Reply) -> AckAnswer:
-    """Return the answer of a reply; an end is counted. Raises what says to wait."""
+    """Return the response for a reply, and count an ended order. Raises the reply's error if the agent must wait."""
     if reply.ended is not None:
         service.count_end(control.counts, reply.ended)
     if reply.answer is None:

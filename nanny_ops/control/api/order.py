@@ -1,4 +1,4 @@
-"""Orders of every kind: place, list, get, cancel, and take results.
+"""Orders of every kind: place, list, get, cancel, and ingest results.
 
 ``/api/orders`` serves all kinds. :func:`add_routes` gives a kind routes of its own, with its own records.
 """
@@ -28,7 +28,7 @@ from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
 
 router = APIRouter(prefix="/api/orders", tags=["orders"])
 Responses = Mapping[int | str, dict[str, Any]]
-#: Characters of an Idempotency-Key, at most.
+#: Maximum length of an Idempotency-Key.
 KEY_LENGTH = 255
 Key = Annotated[str, Header(alias="Idempotency-Key", max_length=KEY_LENGTH)]
 
@@ -42,7 +42,7 @@ def filter_reader(outcomes: Any) -> Callable[..., Awaitable[dict[str, str]]]:
         outcome: outcomes | None = None,
         beginning: Annotated[
             str | None,
-            Query(alias="id", max_length=64, description="Only ids that begin so, with or without the kind"),
+            Query(alias="id", max_length=64, description="Only ids with this prefix, with or without the kind"),
         ] = None,
     ) -> dict[str, str]:
         given = {"agent_id": agent_id, "status": status, "outcome": outcome, "id": beginning}
@@ -57,7 +57,7 @@ AnyFilters = Annotated[dict[str, str], Depends(filter_reader(Literal[ALL_OUTCOME
 
 @dataclass(frozen=True)
 class Route:
-    """What the documentation says of one route of a kind."""
+    """The documentation of one route of a kind."""
 
     description: str
     responses: Responses = field(default_factory=dict)
@@ -88,7 +88,7 @@ async def list_orders(control: State, person: Person, kind: AnyKind, paging: Pag
 
 
 async def get_order_as(control: State, person: Person, order_id: str, kind: AnyKind) -> Any:
-    """Return an order of one kind with everything that is known of it. Raises NotFound."""
+    """Return an order of one kind with all its details. Raises NotFound."""
     now = control.clock()
     return await control.database.read(
         lambda tx: kinds.find(kind).to_detail(tx, service.get(tx, person, order_id, kind), now)
@@ -108,7 +108,7 @@ async def cancel_order_as(control: State, person: Person, order_id: str, kind: A
 async def end_order(
     control: State, agent: Any, order_id: str, result: Any, kind: AnyKind | None = None
 ) -> OrderResultAnswer:
-    """Take the result of an order. Raises as :func:`service.end` does."""
+    """Store the result of an order. Raises as :func:`service.end` does."""
     operation, new = await control.database.write(
         lambda tx: service.end(tx, agent, order_id, result, control.clock(), kind)
     )
@@ -223,7 +223,7 @@ async def list_all(
     kind: AnyKind | None = None,
     parent_id: Annotated[str | None, Query(max_length=64, description="Only those placed with this batch")] = None,
 ) -> Listed[Order]:
-    """List orders of all kinds, newest first; filters must all hold."""
+    """List orders of all kinds, newest first; all filters must match."""
     given = {**filters, **({"batch_id": parent_id.lower()} if parent_id else {})}
     found, total = await control.database.read(
         lambda tx: store.page(tx, kind, person.teams, paging.limit, paging.offset, **given)
@@ -243,7 +243,7 @@ async def cancel_order(order_id: str, person: AsPerson, control: Control) -> Ord
     return kinds.to_order(await cancel_order_as(control, person, order_id))
 
 
-@router.post("/{order_id}/result", responses={**FLAT, **MISSING, 409: {"description": "Another holds the lease"}})
+@router.post("/{order_id}/result", responses={**FLAT, **MISSING, 409: {"description": "Another claim holds the lease"}})
 async def report_order_result(order_id: str, body: OrderResult, agent: AsAgent, control: Control) -> OrderResultAnswer:
-    """Take the result of an order whose kind has no address of its own for it. Idempotent; the first result stands."""
+    """Store the result of an order whose kind has no result route. Idempotent; the first result is kept."""
     return await end_order(control, agent, order_id, body)

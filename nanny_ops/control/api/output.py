@@ -1,4 +1,4 @@
-"""What scripts print: pieces from the agent while they run, and the whole for people who may read it."""
+"""Script output: chunks from the agent while a script runs, and downloads for authorized users."""
 
 import asyncio
 import os
@@ -25,7 +25,7 @@ router = APIRouter(tags=["output"])
 PIECE = 64 * 1024
 RANGE = re.compile(r"bytes=(\d{1,18})-(\d{1,18})?")
 HEADERS = {
-    # The text comes from a machine that may be in foreign hands: a browser must show it and do nothing else with it.
+    # The text comes from a machine that may be compromised: a browser must only display it.
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",
     "Cache-Control": "no-store",
@@ -33,12 +33,12 @@ HEADERS = {
 }
 TEXT: dict[int | str, dict[str, Any]] = {
     200: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The output, from offset on"},
-    206: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The range asked for"},
-    403: {"description": "Only operators of the team, and who ordered it, may read outputs"},
+    206: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The requested range"},
+    403: {"description": "Only operators of the team and the user who placed the order may read its output"},
     404: {"description": "No such operation, or it ended without any output"},
-    416: {"description": "The range begins behind the end"},
+    416: {"description": "The range starts beyond the end"},
 }
-Offset = Annotated[int, Query(ge=0, le=2**53, description="Bytes to leave out: to follow an output that grows.")]
+Offset = Annotated[int, Query(ge=0, le=2**53, description="Bytes to skip, to follow a growing output.")]
 Range = Annotated[str | None, Header(max_length=128)]
 
 
@@ -50,7 +50,7 @@ async def get_patch_stdout(
     offset: Offset = 0,
     range: Range = None,  # noqa: A002
 ) -> Response:
-    """Show what the script printed; while it runs, what has come so far."""
+    """Show the script's standard output; while it runs, the output so far."""
     return await _show(operation_id, person, control, "stdout", _window(offset, range))
 
 
@@ -62,7 +62,7 @@ async def get_patch_stderr(
     offset: Offset = 0,
     range: Range = None,  # noqa: A002
 ) -> Response:
-    """Show what the script printed to its error output; while it runs, what has come so far."""
+    """Show the script's standard error; while it runs, the output so far."""
     return await _show(operation_id, person, control, "stderr", _window(offset, range))
 
 
@@ -74,12 +74,12 @@ async def get_patch_stderr(
         **FLAT,
         403: {"description": "Another agent's operation"},
         404: {"description": "No such operation"},
-        409: {"description": "The operation has ended, or the piece leaves a gap; details.expected is the offset"},
+        409: {"description": "The operation has ended, or the chunk leaves a gap; details.expected is the offset"},
         503: {"description": "It cannot be stored now; see Retry-After"},
     },
 )
 async def append_operation_output(operation_id: str, body: OutputChunk, agent: AsAgent, control: Control) -> Response:
-    """Store a piece of a running script's output; the same piece twice counts once."""
+    """Store a chunk of a running script's output; a repeated chunk is stored once."""
     operation = await control.database.read(lambda tx: results.with_script(tx, agent, operation_id))
     if Status(operation.status) in ENDED:
         raise Conflict(f"The operation is {operation.status}.", status=operation.status)
@@ -91,7 +91,7 @@ async def append_operation_output(operation_id: str, body: OutputChunk, agent: A
 
 
 def _append(outputs: Outputs, operation_id: str, chunk: OutputChunk) -> int:
-    """Store a piece and return how many bytes stay as they are from now on."""
+    """Store a chunk and return the number of bytes that are now final."""
     outputs.append(operation_id, chunk.stream, chunk.offset, chunk.text.encode("utf-8", "replace"))
     return outputs.settled(operation_id, chunk.stream)
 
@@ -123,10 +123,10 @@ async def _show(operation_id: str, person: AsPerson, control: Control, stream: S
 
 
 def _window(offset: int, range_header: str | None) -> Window:
-    """Return where to begin, the last byte if there is one, and whether a range was asked for (RFC 9110, 14)."""
+    """Return the first byte, the last byte if there is one, and whether a range was requested (RFC 9110, 14)."""
     found = RANGE.fullmatch(range_header.replace(" ", "")) if range_header else None
     first, last = (int(found.group(1)), int(found.group(2) or 10**18)) if found else (0, -1)
-    if last < first:  # a range that means nothing is ignored, as the RFC says
+    if last < first:  # an invalid range is ignored, as the RFC says
         return offset, None, False
     return first, last, True
 
@@ -147,7 +147,7 @@ def _answer(file: Path, window: Window, headers: dict[str, str]) -> Response:
 
 
 async def _read(file: Path, start: int, end: int) -> AsyncIterator[bytes]:
-    """Yield the bytes of a file between two places, even if it grows meanwhile."""
+    """Yield the bytes of a file between two offsets, even if it grows meanwhile."""
     while start < end and (piece := await asyncio.to_thread(_piece, file, start, min(PIECE, end - start))):
         start += len(piece)
         yield piece

@@ -85,5 +85,5 @@ async def delete_package_exception(exception_id: str, person: AsPerson, control:
 
 
 async def _with_reach(control: State, row: Held, now: datetime) -> PackageException:
-    """Add which orders a change affects; this reads all open patches, which writes should not wait for."""
+    """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
     return service.to_response(row, now, await control.database.read(lambda tx: service.reach(tx, row, now)))

@@ -10,9 +10,9 @@ from pydantic import BaseModel
 T = TypeVar("T")
 #: The query parameter ``id`` of lists.
 IdPrefix = Annotated[
-    str, Query(alias="id", max_length=64, description="Only ids that begin so, with or without the kind")
+    str, Query(alias="id", max_length=64, description="Only ids with this prefix, with or without the kind")
 ]
-#: Rows of one page unless asked for, and at most.
+#: Default and maximum rows per page.
 USUAL, MOST = 50, 500
 
 
@@ -27,12 +27,12 @@ class Listed(BaseModel, Generic[T]):
 
 @dataclass(frozen=True)
 class Page:
-    """Which rows are wanted."""
+    """The requested rows."""
 
     request: Request
     response: Response
-    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows of this page.")] = USUAL
-    offset: Annotated[int, Query(ge=0, le=2**31, description="Rows left out before it.")] = 0
+    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows per page.")] = USUAL
+    offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0
 
     def of(self, items: Sequence[T], total: int) -> Listed[T]:
         """Return the response, with the total and links to adjacent pages (RFC 8288) in its headers."""

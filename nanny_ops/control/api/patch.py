@@ -33,7 +33,7 @@ EXAMPLES: dict[str, Any] = {
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
 }
 PLACED: dict[int | str, dict[str, Any]] = {
-    200: {"description": "The operation that the same Idempotency-Key made before", "model": PatchOperation},
+    200: {"description": "The operation that the same Idempotency-Key created before", "model": PatchOperation},
     400: {"description": "No shipped script fits the target"},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such agent or script"},
@@ -71,7 +71,7 @@ async def create_patch(
 
 
 async def place_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do what :func:`create_patch` does without FastAPI: it takes less CPU time, and JSON of any Content-Type."""
+    """Do the same as :func:`create_patch` without FastAPI: less CPU time, and it accepts JSON of any Content-Type."""
     request = HttpRequest(scope, receive)
     person = await asking(request)
     key = request.headers.get("idempotency-key", "")
@@ -101,7 +101,7 @@ async def list_patches(
     vmid: Annotated[str | None, Query(max_length=64)] = None,
     mode: Mode | None = None,
 ) -> Listed[PatchOperation]:
-    """List orders, newest first; filters must all hold."""
+    """List orders, newest first; all filters must match."""
     more = {"vmid": parse_vmid(vmid), "mode": mode}
     given = {**filters, **{name: value for name, value in more.items() if value is not None}}
     return cast("Listed[PatchOperation]", await list_orders(control, person, "patch", paging, given))
@@ -113,7 +113,7 @@ add_routes(
     get=Route("Show an order with its package list.", MISSING),
     cancel=Route(
         "Cancel an order; its agent stops a script that runs. Needs the role operator.",
-        {**MISSING, 409: {"description": "It has ended otherwise"}},
+        {**MISSING, 409: {"description": "It has already ended"}},
     ),
 )
 

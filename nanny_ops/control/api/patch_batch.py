@@ -1,4 +1,4 @@
-"""Many patch orders at once, for people: preview, place, list, look at, cancel."""
+"""Batches of patch orders: preview, place, list, show, cancel."""
 
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,7 +17,7 @@ from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 
 router = APIRouter(prefix="/api/patch-batches", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
-    "what has a tag, without one": {
+    "guests with a tag, except one": {
         "value": {"order": {"mode": "dry-run"}, "select": {"tags": ["web"]}, "exclude": {"vmids": [100]}, "dry": True}
     },
     "security updates of a range": {
@@ -32,7 +32,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     404: {"description": "No such batch"},
 }
 PLACED: dict[int | str, dict[str, Any]] = {
-    200: {"description": "A preview, or the batch that the same Idempotency-Key made before", "model": PatchBatch},
+    200: {"description": "A preview, or the batch that the same Idempotency-Key created before", "model": PatchBatch},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such team or script"},
     409: {"description": "The key was used for another request"},
@@ -41,7 +41,7 @@ PLACED: dict[int | str, dict[str, Any]] = {
 
 @dataclass(frozen=True, kw_only=True)
 class BatchOrder(BatchRequest):
-    """What an operator orders; a misspelt field is refused, since without its selection it would mean too much."""
+    """A batch to place; unknown fields are refused, since a misspelt selector would select too many targets."""
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
@@ -54,9 +54,9 @@ async def create_patch_batch(
     response: Response,
     idempotency_key: Annotated[str, Header(max_length=KEY_LENGTH)] = "",
 ) -> PatchBatch:
-    """Order a patch of all targets that fit, each an order of its own; needs the role operator.
+    """Patch all matching targets, with one order for each; needs the role operator.
 
-    What fits and is left out is listed with the reason. With ``dry`` nothing is placed.
+    Matching targets that are skipped are listed with the reason. With ``dry`` nothing is placed.
     """
     usual = control.settings
     terms = options.settled(body.order, usual.snapshot_keep, usual.snapshot_max_age_hours)
@@ -87,13 +87,13 @@ async def list_patch_batches(
 
 @router.get("/{batch_id}", responses=MISSING)
 async def get_patch_batch(batch_id: str, person: AsPerson, control: Control) -> PatchBatch:
-    """Show a batch: each order and how it stands, what was left out and why."""
+    """Show a batch: the status of each order, and the skipped targets with reasons."""
     return await control.database.read(lambda tx: service.detail(tx, service.visible(tx, person, batch_id)))
 
 
 @router.post("/{batch_id}/cancel", responses=MISSING)
 async def cancel_patch_batch(batch_id: str, person: AsPerson, control: Control) -> PatchBatch:
-    """Take back every order of a batch that has not ended; what runs is ended by its agents. Needs operator."""
+    """Cancel all open orders of a batch; agents stop those that are running. Needs the role operator."""
     number, more = 0, True
     while more:
         ended, more = await control.database.write(

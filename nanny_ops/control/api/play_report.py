@@ -50,7 +50,7 @@ async def create_play_report(
     response: Response,
     idempotency_key: Annotated[str, Header(max_length=KEY_LENGTH)] = "",
 ) -> PlayReport:
-    """Report a play that has ended. Needs the role operator, and of a token the scope patch."""
+    """Report a play that has ended. Needs the role operator; a token needs the scope patch."""
     report, new = await control.database.write(
         lambda tx: service.ingest(tx, person, body, idempotency_key, control.clock())
     )

@@ -1,4 +1,4 @@
-"""The catalogue of playbooks, for people."""
+"""The catalogue of playbooks."""
 
 import asyncio
 from typing import Any
@@ -20,7 +20,7 @@ MISSING: dict[int | str, dict[str, Any]] = {**ABSENT, 404: {"description": "No s
 
 @router.get("", responses=ABSENT)
 async def list_playbooks(person: AsPerson, control: Control, paging: Paging) -> Listed[Playbook]:
-    """List playbooks by name: those that ship, and the site's own; ``trouble`` says why one cannot be run."""
+    """List playbooks by name: shipped ones and the site's own; ``trouble`` says why one cannot be run."""
     del person
     found = [entry.playbook for entry in await asyncio.to_thread(_entries, control)]
     return paging.of(found[paging.offset : paging.offset + paging.limit], len(found))

@@ -1,4 +1,4 @@
-"""Runs of playbooks, for people: order, list, look at, follow, cancel."""
+"""Playbook runs: create, list, show, follow, cancel."""
 
 import asyncio
 from dataclasses import dataclass
@@ -45,19 +45,22 @@ PLACED: dict[int | str, dict[str, Any]] = {
     **ABSENT,
     403: {"description": "Only admins of a team run playbooks"},
     404: {"description": "No such playbook or team"},
-    409: {"description": "A check must come first, the playbook cannot be run, or too many wait"},
+    409: {"description": "A check must come first, the playbook cannot be run, or too many runs are queued"},
 }
 REPEATED = {"description": "The run that the same Idempotency-Key created before", "model": PlaybookRun}
 TEXT: dict[int | str, dict[str, Any]] = {
     **MISSING,
-    200: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "A piece of it, from offset on"},
-    503: {"description": "The output lies with another control plane"},
+    200: {
+        "content": {"text/plain": {"schema": {"type": "string"}}},
+        "description": "A chunk of the output, from offset on",
+    },
+    503: {"description": "The output is stored on another control plane"},
 }
 
 
 @dataclass(frozen=True, kw_only=True)
 class PlaybookRunOrder(PlaybookRunRequest):
-    """What an admin orders; a misspelt field is refused, since without its limit it would mean the fleet."""
+    """A run to create; unknown fields are refused, since a misspelt limit would select the whole fleet."""
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
@@ -72,8 +75,8 @@ async def create_playbook_run(
 ) -> PlaybookRun:
     """Order a run; needs the role admin.
 
-    One that changes needs a good check of the same playbook, variables and limit before it, or ``no_check_first`` with
-    a reason, which is audited.
+    A run that makes changes needs a successful check run with the same playbook, variables and limit before it, or
+    ``no_check_first`` with a reason, which is audited.
     """
     await control.database.read(lambda tx: service.aim(tx, person, body))
     entry, digest = await asyncio.to_thread(_found, control, body)
@@ -90,7 +93,7 @@ async def create_playbook_run(
 async def preview_playbook_run(
     body: Annotated[PlaybookRunOrder, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> PlaybookScope:
-    """Show which hosts such a run would get, and order nothing; needs the role admin."""
+    """Show which hosts a run would target, without creating it; needs the role admin."""
     return await control.database.read(lambda tx: service.scope(tx, person, body))
 
 
@@ -127,9 +130,9 @@ async def list_playbook_run_events(
     person: AsPerson,
     control: Control,
     paging: Paging,
-    after: Annotated[int, Query(ge=0, le=2**62, description="Only events behind this seq")] = 0,
+    after: Annotated[int, Query(ge=0, le=2**62, description="Only events after this seq")] = 0,
 ) -> Listed[dict[str, Any]]:
-    """List what has happened in a run, oldest first: plays, tasks, and each host's result of each."""
+    """List the events of a run, oldest first: plays, tasks, and each host's result of each."""
     found, total = await control.database.read(
         lambda tx: events.of_run(tx, order.get(tx, person, run_id, "playbook").id, paging.limit, paging.offset, after)
     )
@@ -141,9 +144,9 @@ async def get_playbook_run_output(
     run_id: str,
     person: AsPerson,
     control: Control,
-    offset: Annotated[int, Query(ge=0, le=2**53, description="Bytes to leave out")] = 0,
+    offset: Annotated[int, Query(ge=0, le=2**53, description="Bytes to skip")] = 0,
 ) -> Response:
-    """Show what Ansible printed, a piece at a time, without secrets; needs the role operator."""
+    """Show a chunk of Ansible's output, with secrets masked; needs the role operator."""
     run, noted = await control.database.read(
         lambda tx: (
             service.readable(tx, person, run_id),
@@ -155,7 +158,7 @@ async def get_playbook_run_output(
             lambda tx: audit.note(tx, "log.read", run.id, control.clock(), run.team_id, stream="output")
         )
     if run.claim != control.folders.home:
-        raise Unavailable("The output lies with the control plane that carried the run out; ask there.")
+        raise Unavailable("The output is stored on the control plane that executed the run; request it there.")
     data = await asyncio.to_thread(_piece, control, run.id, offset)
     return Response(data, media_type="text/plain", headers={**HEADERS, "X-Run-Status": run.status})
 

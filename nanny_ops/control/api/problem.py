@@ -1,4 +1,4 @@
-"""How an error looks on the wire: flat for agents, nested for operators, from one class."""
+"""Error responses: flat for agents, nested for operators, both from one exception class."""
 
 import json
 import re
@@ -66,7 +66,7 @@ def install(app: FastAPI, routers: Iterable[APIRouter]) -> None:
 
 
 def render(request: Request, error: NannyError) -> JSONResponse:
-    """Return the answer for a named error."""
+    """Return the response for a named error."""
     is_flat = reads_flat(request)
     trace = getattr(request.state, "request_id", "") or uuid.uuid4().hex
     status = error.status if is_flat else getattr(error, "operator_status", error.status)
@@ -77,19 +77,19 @@ def render(request: Request, error: NannyError) -> JSONResponse:
 
 
 def reads_flat(request: Request) -> bool:
-    """Return whether the caller reads flat errors: an agent, or whoever calls an address that declares them."""
+    """Return whether the caller reads flat errors: an agent, or any caller of a route that declares them."""
     return isinstance(getattr(request.state, "principal", None), HostAgent) or is_flat(request.scope)
 
 
 def is_flat(scope: Scope) -> bool:
-    """Return whether the address of a request declares flat errors."""
+    """Return whether the route of a request declares flat errors."""
     if OPERATOR_PATHS.match(scope["path"]):  # /api/agent/message also looks like /api/agent/{agent_id}
         return False
     return "app" in scope and scope["app"].state.flat_errors.fullmatch(scope["path"]) is not None
 
 
 def flat_addresses(routers: Iterable[APIRouter]) -> re.Pattern[str]:
-    """Return what matches the addresses of the routes that declare flat errors."""
+    """Return a matcher for the paths of routes that declare flat errors."""
     routes = [route for router in routers for route in router.routes]
     declared = {route.path for route in routes if isinstance(route, APIRoute) and FLAT.keys() <= route.responses.keys()}
     return re.compile("|".join(re.sub(r"\\{\w+\\}", "[^/]+", re.escape(path)) for path in sorted(declared)))
@@ -158,7 +158,7 @@ def from_validation(errors: list[Any]) -> BadRequest:
 
 
 def demand(field: str, value: str, choices: Iterable[str]) -> None:
-    """Raise ValidationFailed for a value that is given and no choice, where the documented type is any text."""
+    """Raise ValidationFailed if a value is given and is not a valid choice, for fields documented as any string."""
     known = list(choices)
     if value and value not in known:
         raise ValidationFailed(f"{field}: {refusal(value, known)}", field=field)

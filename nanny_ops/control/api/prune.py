@@ -1,4 +1,4 @@
-"""Removal of old snapshots that orders made: preview, create, list, get, cancel, and take results."""
+"""Removal of old snapshots that orders made: preview, create, list, get, cancel, and ingest results."""
 
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -17,7 +17,7 @@ else:
 
 router = APIRouter(prefix="/api/prunes", tags=["snapshots"])
 EXAMPLES: dict[str, Any] = {
-    "a preview of what the settings say": {"value": {"dry": True}},
+    "a preview with the configured limits": {"value": {"dry": True}},
     "all but the newest of a cluster": {"value": {"cluster": "lab", "keep": 1}},
     "those of a guest that are older than a week": {"value": {"guest_id": "guest-123", "older_than_hours": 168}},
 }
@@ -59,7 +59,7 @@ async def create_prune(
 ) -> Pruning:
     """Order the removal of snapshots that are too old or too many, one order for each guest; needs the role operator.
 
-    The answer names what must stay, with the reason. With ``dry`` nothing is ordered.
+    The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is ordered.
     """
     usual = service.Usual(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
     answer, placed = await agent_query.place(
@@ -72,15 +72,15 @@ async def create_prune(
 add_routes(
     router,
     "prune",
-    list=Route("List orders, newest first; filters must all hold."),
-    get=Route("Show an order and what became of each of its snapshots.", MISSING),
+    list=Route("List orders, newest first; all filters must match."),
+    get=Route("Show an order and the result for each of its snapshots.", MISSING),
     cancel=Route(
         "Cancel an order that its agent has not started. Needs the role operator.",
         {**MISSING, 409: {"description": "It has started, or has ended"}},
     ),
     result=Route(
         "Store the result of an order; idempotent, the first result is kept.",
-        {**MISSING, 409: {"description": "Another holds the lease"}},
+        {**MISSING, 409: {"description": "Another claim holds the lease"}},
         RESULTS,
     ),
 )

@@ -18,9 +18,9 @@ from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
 from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
 
 router = APIRouter(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
-#: What the server gives as an event's id.
+#: The format of the event ids that the server sends.
 SEQUENCE = re.compile(r"[0-9]{1,18}")
-#: Streams one address may hold open without having subscribed.
+#: Maximum open streams without a subscription per address.
 UNBOUND_PER_PEER = 100
 STREAM: dict[int | str, dict[str, Any]] = {
     200: {
@@ -45,7 +45,7 @@ async def open_realtime_stream(
 
 
 async def open_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do what :func:`open_realtime_stream` without a router's frames, which stay in memory while it is open."""
+    """Do the same as :func:`open_realtime_stream` without the router's stack frames, which would stay in memory."""
     request = Request(scope)
     response = await _open(request, control, peer_of(request), request.headers.get("last-event-id"))
     del request
@@ -67,7 +67,7 @@ async def _open(request: Request, control: State, peer: str, last_event_id: str 
 
 
 def position_of(last_event_id: str | None) -> int | None:
-    """Return the position that a Last-Event-ID names; None for anything but a number of ours."""
+    """Return the position that a Last-Event-ID names; None for an invalid id."""
     known = SEQUENCE.fullmatch(last_event_id or "")
     return int(known.group()) if known else None
 
@@ -83,7 +83,7 @@ def position_of(last_event_id: str | None) -> int | None:
     },
 )
 async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) -> Response:
-    """Bind a stream to the agent and to channels; what it has missed is sent first."""
+    """Bind a stream to the agent and to channels; missed events are sent first."""
     unknown = [channel for channel in body.subscriptions if channel not in CHANNELS]
     if unknown:
         raise UnknownChannel(f"There is no channel '{unknown[0]}'; channels are {', '.join(CHANNELS)}.")
@@ -106,7 +106,7 @@ async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) 
 
 
 def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
-    """Put the notice first. The last frame carries the id, so that the notice comes once and nothing open is lost."""
+    """Prepend the notice. The last frame carries the id, so that the notice is sent once and no open order is lost."""
     *rest, last = notice(gap), *(data for _, data in frames)
     return [(0, data) for data in (*rest, marked(last, gap.resumes_after))]
 

@@ -1,4 +1,4 @@
-"""Reboots: create, list, get, cancel, and take results."""
+"""Reboots: create, list, get, cancel, and ingest results."""
 
 from typing import Any
 
@@ -33,7 +33,7 @@ add_routes(
     router,
     "reboot",
     create=Route("Order the reboot of a host or a guest; needs the role operator.", PLACED, EXAMPLES),
-    list=Route("List reboots, newest first; filters must all hold."),
+    list=Route("List reboots, newest first; all filters must match."),
     get=Route("Show a reboot.", MISSING),
     cancel=Route(
         "Cancel a reboot that its agent has not started. Needs the role operator.",
@@ -41,7 +41,7 @@ add_routes(
     ),
     result=Route(
         "Store the result of a reboot; idempotent, the first result is kept.",
-        {**MISSING, 409: {"description": "Another holds the lease"}},
+        {**MISSING, 409: {"description": "Another claim holds the lease"}},
         RESULTS,
     ),
 )

@@ -31,8 +31,8 @@ BYTES: dict[int | str, dict[str, Any]] = {
     400: {"description": "For agents: the requested range is too long"},
     **MISSING,
     200: {"content": ARCHIVE, "description": "All"},
-    206: {"content": ARCHIVE, "description": "The rest from the byte asked for"},
-    416: {"description": "The range begins behind the end"},
+    206: {"content": ARCHIVE, "description": "The rest, from the requested byte"},
+    416: {"description": "The range starts beyond the end"},
 }
 BODY: dict[str, Any] = {
     "requestBody": {

@@ -1,4 +1,4 @@
-"""JSON bodies that are kept as they came: read with a cap, checked against a wire record, nothing thrown away."""
+"""JSON bodies that are stored as received: read with a cap and validated against a wire record; no field is dropped."""
 
 import asyncio
 from typing import Any, Generic, TypeVar, cast
@@ -13,14 +13,14 @@ from nanny_ops.control.api.problem import from_validation
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 T = TypeVar("T")
-#: Bytes of one report.
+#: Maximum bytes of one report.
 CAP = 1024 * 1024
-#: Seconds within which a body must have arrived: whoever sends a byte a minute must not hold a connection for days.
+#: Seconds within which a body must arrive, so that a slow client cannot hold a connection for days.
 PATIENCE = 60.0
 
 
 class Record(Generic[T]):
-    """One wire record as an endpoint takes it. ``strict`` refuses what would first have to be converted."""
+    """The validator of one wire record. ``strict`` rejects values that would need conversion."""
 
     def __init__(self, kind: type[T], example: dict[str, Any], *, strict: bool = False) -> None:
         """Prepare the validator once."""
@@ -43,7 +43,7 @@ class Record(Generic[T]):
         return found
 
     def parse_open(self, raw: bytes) -> tuple[T, dict[str, Any]]:
-        """Check a body and return the whole of it too, with the keys that the record does not know.
+        """Validate a body and also return all of it, including unknown keys.
 
         Raises BadRequest or ValidationFailed.
         """
@@ -67,7 +67,7 @@ class Record(Generic[T]):
 async def read(receive: Receive, announced: str | bytes | None, cap: int = CAP, patience: float = PATIENCE) -> bytes:
     """Return a request's body, given its Content-Length if it has one, within ``patience`` seconds.
 
-    Raises TooLarge beyond ``cap`` bytes, without reading on, BodyLate, and BadRequest when the sender went away.
+    Raises TooLarge beyond ``cap`` bytes, without reading further, BodyLate, and BadRequest if the client disconnects.
     """
     if announced is not None and int(announced) > cap:
         raise TooLarge(f"A report may have {cap} bytes.", limit=cap)
@@ -97,7 +97,7 @@ async def read_of(request: Request) -> bytes:
 
 
 def refuse_actions(raw: bytes) -> None:
-    """Raise UnknownAction for a body with an ``action``: that is another dialect of these addresses."""
+    """Raise UnknownAction for a body with an ``action``: that belongs to another dialect."""
     try:
         whole = from_json(raw)
     except ValueError:
@@ -107,7 +107,7 @@ def refuse_actions(raw: bytes) -> None:
 
 
 def _refuse_words_for_numbers(raw: bytes) -> None:
-    """Raise BadRequest for NaN and Infinity, also where no record looks: they are not JSON, and bodies are kept."""
+    """Raise BadRequest for NaN and Infinity, also in unknown fields: they are not JSON, and bodies are stored."""
     try:
         from_json(raw, allow_inf_nan=False)
     except ValueError:
@@ -123,7 +123,7 @@ def _is_finite(value: Any) -> bool:
 
 
 def _inlined(schema: Any, definitions: dict[str, Any]) -> Any:
-    """Put definitions in the place of references, which would point outside an OpenAPI document's components."""
+    """Replace references by their definitions, since they would point outside an OpenAPI document's components."""
     if isinstance(schema, list):
         return [_inlined(item, definitions) for item in schema]
     if not isinstance(schema, dict):

@@ -54,14 +54,14 @@ ANSWERS: dict[int | str, dict[str, Any]] = {
     400: {"description": "The body is not such a form, or its metadata is wrong or about another operation"},
     403: {"description": "Another agent's operation"},
     404: {"description": "No such operation"},
-    413: {"description": "Larger than this control plane takes"},
+    413: {"description": "Larger than this control plane accepts"},
     503: {"description": "It cannot be stored now; see Retry-After"},
 }
 
 
 @router.post("/{operation_id}/results", responses=ANSWERS, openapi_extra=BODY)
 async def upload_patch_results(operation_id: str, request: Request, agent: AsAgent, control: Control) -> Accepted:
-    """Store a result: ``metadata``, ``stdout`` and ``stderr``. Idempotent; the first result of an operation stands."""
+    """Store a result: ``metadata``, ``stdout`` and ``stderr``. Idempotent; the first result of an operation is kept."""
     operation = await control.database.read(lambda tx: service.expected(tx, agent, operation_id))
     incoming = await asyncio.to_thread(outputs_of(control).receive, operation.id)
     try:
@@ -83,7 +83,7 @@ async def keep(
     *,
     listed: bool = True,
 ) -> service.Taken:
-    """Bring a received result to its place and end its operation; ``listed`` as in the service."""
+    """Move a received result into place and end its operation; ``listed`` as in the service."""
     outputs, essence = outputs_of(control), service.essence(operation, metadata)
     receipt = await asyncio.to_thread(incoming.keep, essence)
     sizes = await asyncio.to_thread(_sizes, outputs, operation.id, receipt)
@@ -137,9 +137,9 @@ def read_metadata(text: bytes) -> ResultMetadata:
 
 
 class Form:
-    """Takes a multipart body in pieces cut anywhere, hands its files on and keeps its texts; other parts are passed by.
+    """Parses a multipart body from arbitrary chunks: writes files, keeps text parts in memory, and ignores the rest.
 
-    ``files`` says which stream a part is, ``texts`` how many bytes a text may have.
+    ``files`` maps parts to output streams; ``texts`` gives the maximum bytes of each text part.
     """
 
     def __init__(
@@ -164,7 +164,7 @@ class Form:
             raise BadRequest("The boundary is longer than RFC 2046 allows.") from None
 
     def feed(self, chunk: bytes) -> None:
-        """Take the next piece; this writes to disk. Raises BadRequest, TooLarge, Unavailable."""
+        """Parse the next chunk; this writes to disk. Raises BadRequest, TooLarge, Unavailable."""
         try:
             self._parser.write(chunk)
         except FormParserError as error:
@@ -176,7 +176,7 @@ class Form:
             raise BadRequest("The body ends before its closing boundary.")
 
     def text(self, name: str) -> bytes:
-        """Return a text after the last piece. Raises ValidationFailed when it is missing."""
+        """Return a text part after the last chunk. Raises ValidationFailed if it is missing."""
         if name not in self._texts:
             raise ValidationFailed(f"{name}: this part is missing.", field=name)
         return bytes(self._texts[name])

@@ -31,8 +31,8 @@ async def list_snapshots(
     operation_id: Annotated[str, Query(max_length=64, description="Only those that this order made, by its id.")] = "",
     kind: Annotated[SnapshotKind | None, Query(description="Only snapshots or only backups.")] = None,
     state: Annotated[SnapshotState | None, Query(description="Only those of this state.")] = None,
-    older_than_hours: Annotated[int | None, Query(ge=0, le=87_600, description="Only those made longer ago.")] = None,
-    past: Annotated[bool, Query(description="Those too that are removed or gone.")] = False,
+    older_than_hours: Annotated[int | None, Query(ge=0, le=87_600, description="Only those older than this.")] = None,
+    past: Annotated[bool, Query(description="Include those that are removed or gone.")] = False,
     id_prefix: IdPrefix = "",
 ) -> Listed[SnapshotRow]:
     """List existing snapshots and backups made by orders, or with the prefix of nanny-ops, newest first."""

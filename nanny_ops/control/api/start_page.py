@@ -1,4 +1,4 @@
-"""At ``/`` a browser is sent to the console; programs get the error of an address that is not there."""
+"""Redirect browsers from ``/`` to the console; other clients get status 404."""
 
 from fastapi import APIRouter, Request
 from fastapi.responses import RedirectResponse
@@ -11,7 +11,7 @@ router = APIRouter()
 
 @router.get("/", include_in_schema=False)
 async def page(request: Request) -> RedirectResponse:
-    """Redirect whoever prefers HTML."""
+    """Redirect clients that prefer HTML."""
     if not prefers_html(request.headers.get("accept", "")):
         raise NotFound("There is nothing at /. The API is described at /openapi.json.")
     return RedirectResponse(HOME_PAGE, headers={"Vary": "Accept"})

@@ -1,4 +1,4 @@
-"""What every edge needs, made once by the app, and how an edge learns who is asking."""
+"""State shared by all routes, created once by the app, and the dependencies that authenticate a request."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
@@ -35,7 +35,7 @@ from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.legacy import Dialect
 from nanny_ops.protocol.metrics import SystemMetrics
 
-#: Stores a reading of an agent, within the limits that hold for all agents.
+#: Stores a reading of an agent, within the limits that apply to all agents.
 Take = Callable[[HostAgent, SystemMetrics, bytes], Awaitable[None]]
 
 
@@ -46,10 +46,10 @@ class Translator(Protocol):
         """Return a body of ``POST /api/agent`` that is of the older dialect, None for any other."""
 
     async def answer_action(self, request: Request, body: dict[str, Any], take: Take) -> Response:
-        """Carry out what such a body asks for."""
+        """Perform the action of such a body."""
 
     def rename_fields(self, report: str, raw: bytes) -> bytes:
-        """Return a report of Proxmox VE with today's names of its fields."""
+        """Return a report of Proxmox VE with the current field names."""
 
     def greeting(self, client_id: str) -> bytes:
         """Return the first event of a stream."""
@@ -72,7 +72,7 @@ Phase = Literal["starting", "ready", "draining", "failed"]
 
 @dataclass
 class State:
-    """The running control plane, as the edges see it."""
+    """The running control plane, as the routes see it."""
 
     settings: Settings
     database: Database
@@ -90,14 +90,14 @@ class State:
     models: ModelCache | None = None
     readings: Readings = field(default_factory=Readings)
     replacements: Replacements = field(default_factory=Replacements)
-    #: Agents that were asked lately what they may read of Proxmox VE; used by the database's writer alone.
+    #: Agents that were recently asked for their Proxmox VE privileges; used only by the database's writer.
     asked: RateCounter = field(default_factory=lambda: RateCounter(60.0, AGENTS))
     clock: Callable[[], datetime] = now
     phase: Phase = "starting"
 
     @property
     def public_url(self) -> str:
-        """Return the address that people use, without a slash at its end."""
+        """Return the URL for users, without a trailing slash."""
         return self.settings.address
 
 
@@ -107,7 +107,7 @@ def state_of(request: Request) -> State:
 
 
 async def set_dialect(control: State, agent_id: str, dialect: Dialect) -> None:
-    """Store which dialect an agent speaks from now on."""
+    """Store which dialect an agent uses from now on."""
     await control.database.write(lambda tx: agents.change(tx, agent_id, dialect=dialect))
     control.sessions.forget(agent_id)
 
@@ -123,12 +123,12 @@ def peer_of(request: Request) -> str:
 
 
 def called_by(request: Request, who: Principal | None) -> None:
-    """Let whatever this request writes be noted as done by its asker."""
+    """Attribute this request's writes to its caller in the audit log."""
     CALLER.set(audit.caller(who, peer_of(request), getattr(request.state, "request_id", "")))
 
 
 async def session(request: Request) -> tuple[Principal, Claims]:
-    """Return who is asking, with their claims. Raises the errors of a bad Authorization header or token."""
+    """Return the caller and their claims. Raises the errors of a bad Authorization header or token."""
     return await _identify(request, request.method)
 
 
@@ -158,7 +158,7 @@ async def _identify(request: Request, method: str) -> tuple[Principal, Claims]:
 
 
 def bearer(header: str | None) -> str:
-    """Take the token out of an Authorization header (RFC 6750). Raises TokenMissing or TokenMalformed."""
+    """Extract the token from an Authorization header (RFC 6750). Raises TokenMissing or TokenMalformed."""
     if header is None:
         raise TokenMissing
     scheme, _, token = header.partition(" ")
@@ -169,29 +169,29 @@ def bearer(header: str | None) -> str:
 
 
 async def principal(request: Request) -> Principal:
-    """Return the person or agent who is asking."""
+    """Return the calling user or agent."""
     return (await session(request))[0]
 
 
 async def person(request: Request) -> Person:
-    """Return the person who is asking. Raises Forbidden for an agent."""
+    """Return the calling user. Raises Forbidden for an agent."""
     return only_person(await principal(request))
 
 
 async def reader(request: Request) -> Person:
-    """Return the person who is asking, for a request that needs only the scope ``read`` whatever its method."""
+    """Return the calling user, for a request that needs only the scope ``read`` whatever its method."""
     return only_person((await _identify(request, "GET"))[0])
 
 
 def only_person(who: Principal) -> Person:
-    """Return a principal that is a person. Raises Forbidden for an agent."""
+    """Return the principal if it is a user. Raises Forbidden for an agent."""
     if not isinstance(who, Person):
         raise Forbidden("This needs a person's token; the given token belongs to an agent.")
     return who
 
 
 async def host_agent(request: Request) -> HostAgent:
-    """Return the agent that is asking. Raises Forbidden for a person."""
+    """Return the calling agent. Raises Forbidden for a user."""
     who = await principal(request)
     if not isinstance(who, HostAgent):
         raise Forbidden("This needs an agent's token; the given token belongs to a user.")
@@ -199,7 +199,7 @@ async def host_agent(request: Request) -> HostAgent:
 
 
 async def is_still(request: Request, who: Person) -> bool:
-    """Return whether the token of a request that goes on is good, and gives the same person the same rights."""
+    """Return whether the token of a long-running request is still valid and gives the same user the same rights."""
     try:
         return await reader(request) == who
     except NannyError:

@@ -24,23 +24,23 @@ from nanny_ops.errors import NannyError
 from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS, Gap
 
 log = structlog.get_logger()
-#: Events a listener may be behind before it is closed; it comes back with the last id it saw.
+#: Events a listener may lag behind before it is closed; it reconnects with its last id.
 BACKLOG = 1000
 #: Events read from the log at once.
 BATCH = 500
 PING = b": ping\n\n"
-#: Seconds after which a stream that nobody has subscribed is closed.
+#: Seconds after which a stream without a subscription is closed.
 UNBOUND_LIFETIME = 60
-#: Seconds after which a person's stream is closed, as long as a token lives, so that its client signs in again.
+#: Seconds after which a user's stream is closed (the lifetime of a token), so that the client authenticates again.
 SHARED_LIFETIME = 3600
-#: Seconds after which the log is read although nothing woke this process: a notification may have been lost.
+#: Seconds after which the log is polled without a wake-up, since a notification may have been lost.
 LOOK_EVERY = 5.0
 HEADERS = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
 
 
 @dataclass(eq=False)
 class Stream:
-    """One listener. ``subjects`` are whose events it gets; none until it is bound. A ``shared`` one is a person's."""
+    """One listener. It gets the events of ``subjects``, none until it is bound. A ``shared`` stream is a user's."""
 
     client_id: str
     opened_by: str
@@ -48,16 +48,16 @@ class Stream:
     subjects: Collection[str] = ()
     shared: bool = False
     topics: Collection[str] = ()
-    #: True for one that is only woken by events of orders and reads the log itself.
+    #: True for a stream that order events only wake; it reads the log itself.
     reads: bool = False
-    #: The last id the listener says it saw, from the header it came with.
+    #: The listener's Last-Event-ID.
     last_seen: int | None = None
-    #: Nothing up to here is sent (again).
+    #: Events up to this position are not sent (again).
     sent: int = 0
     live: bool = False
     closed: bool = False
     quiet_beats: int = 0
-    #: Other first bytes than :func:`greeting`, and what writes an event (None leaves it out), for another dialect.
+    #: For another dialect: a replacement for :func:`greeting`, and the event encoder (which returns None to skip).
     opening: bytes = b""
     translate: Callable[[str, dict[str, Any]], bytes | None] | None = None
     waiting: deque[tuple[int, bytes]] = field(default_factory=deque)
@@ -66,7 +66,7 @@ class Stream:
     def offer(self, seq: int, data: bytes) -> None:
         """Queue bytes; a listener that is too far behind is closed instead."""
         if len(self.waiting) >= BACKLOG:
-            self.waiting.clear()  # it comes back with the last id it saw; nothing is kept for it meanwhile
+            self.waiting.clear()  # it reconnects with its last id; nothing is buffered meanwhile
             self.close()
         if self.closed:
             return
@@ -75,7 +75,7 @@ class Stream:
             self.ready.set()
 
     def encode(self, seq: int, payload: dict[str, Any]) -> bytes | None:
-        """Write an event for this listener; None for one that it does not get."""
+        """Encode an event for this listener; None if it does not get the event."""
         return encode(seq, payload) if self.translate is None else self.translate(self.client_id, payload)
 
     def close(self) -> None:
@@ -88,7 +88,7 @@ class Streams:
     """All open streams of this process, and the task that feeds them from the event log."""
 
     def __init__(self, database: Database, bus: Bus) -> None:
-        """Start with none."""
+        """Start without streams."""
         self._database = database
         self._bus = bus
         self.replays = GroupedRead(database, realtime.missed)
@@ -128,7 +128,7 @@ class Streams:
             stream.close()
 
     def open(self, opened_by: str, owner: str | None, last_seen: int | None) -> Stream:
-        """Make a stream; it is silent until :meth:`bind`."""
+        """Create a stream; it gets no events until :meth:`bind`."""
         stream = Stream(secrets.token_urlsafe(24), opened_by, owner, last_seen=last_seen)
         self._by_client[stream.client_id] = stream
         if self._draining:
@@ -141,11 +141,11 @@ class Streams:
         return None if stream is None or stream.closed else stream
 
     def unbound(self, peer: str) -> int:
-        """Return how many streams from an address belong to nobody yet."""
+        """Return the number of unbound streams from an address."""
         return sum(stream.owner is None and stream.opened_by == peer for stream in self._by_client.values())
 
     def bind(self, stream: Stream, owner: str, subject: str, topics: Collection[str]) -> list[Stream]:
-        """Give a stream its events, held back until :meth:`go_live`; return the open streams that it replaces."""
+        """Subscribe a stream; events are buffered until :meth:`go_live`. Return the open streams that it replaces."""
         self._bind(stream, owner, (subject,), topics)
         others = [
             other
@@ -162,13 +162,13 @@ class Streams:
         self._bind(stream, owner, subjects, topics)
 
     def follow(self, stream: Stream, owner: str, key: str) -> None:
-        """Have a stream woken by each event of an order, a batch or a playbook run."""
+        """Wake a stream at each event of an order, a batch or a playbook run."""
         stream.reads = True
         self.share(stream, owner, (key,), ())
         self._readers += 1
 
     def owned(self, owner: str) -> int:
-        """Return how many streams somebody has open."""
+        """Return the number of open streams of an owner."""
         return sum(stream.owner == owner and not stream.closed for stream in self._by_client.values())
 
     def _bind(self, stream: Stream, owner: str, subjects: Collection[str], topics: Collection[str]) -> None:
@@ -178,7 +178,7 @@ class Streams:
             self._by_subject.setdefault(subject, set()).add(stream)
 
     def go_live(self, stream: Stream, replay: list[tuple[int, bytes]], upto: int) -> None:
-        """Send what was missed, then what came meanwhile beyond ``upto``, then everything as it comes."""
+        """Send missed events, then buffered ones after ``upto``, then new ones as they arrive."""
         meanwhile = [(seq, data) for seq, data in stream.waiting if seq > upto]
         stream.waiting.clear()
         stream.waiting.extend(replay)
@@ -187,7 +187,7 @@ class Streams:
         stream.ready.set()
 
     def forget(self, stream: Stream) -> None:
-        """Drop a stream whose listener has gone."""
+        """Drop a stream whose listener has disconnected."""
         self._readers -= stream.reads and stream.client_id in self._by_client
         self._by_client.pop(stream.client_id, None)
         self._unbind(stream)
@@ -200,7 +200,7 @@ class Streams:
                 self._by_subject.pop(subject, None)
 
     def close_owner(self, owner: str) -> None:
-        """End the streams of a person whose rights have changed; their client may open them again."""
+        """End the streams of a user whose rights have changed; their client may open them again."""
         for stream in list(self._by_client.values()):
             if stream.owner == owner:
                 stream.close()
@@ -261,9 +261,9 @@ class Streams:
             elif event.topic in stream.topics:
                 try:
                     data = shared if stream.translate is None else stream.encode(event.seq, event.payload)
-                except Exception as error:  # one listener's dialect must not cost others their event
+                except Exception as error:  # one listener's encoding error must not affect the others
                     log.error("event not translated", seq=event.seq, subject=event.subject, exc_info=error)
-                    stream.close()  # it comes back, and asks for what is open
+                    stream.close()  # it reconnects and fetches its open orders
                     continue
                 if data is not None:
                     stream.offer(event.seq, data)
@@ -281,34 +281,34 @@ class Streams:
 
 
 async def disconnect(receive: Receive) -> None:
-    """Return when the other side has gone."""
+    """Return when the client has disconnected."""
     while (await receive())["type"] != "http.disconnect":
         continue
 
 
 def encode(seq: int, payload: dict[str, Any]) -> bytes:
-    """Write one ``record`` event; ``seq`` 0 leaves out the id."""
+    """Encode one ``record`` event; ``seq`` 0 omits the id."""
     head = f"id: {seq}\n" if seq else ""
     return f"event: record\n{head}data: {json.dumps(payload, separators=(',', ':'))}\n\n".encode()
 
 
 def question(seq: int, payload: dict[str, Any]) -> bytes:
-    """Write an event that asks an agent for a new report; only agents with the feature ``questions`` get it."""
+    """Encode an event that asks an agent for a new report; only agents with the feature ``questions`` get it."""
     return f"event: ask\nid: {seq}\ndata: {json.dumps(payload, separators=(',', ':'))}\n\n".encode()
 
 
 def notice(gap: Gap) -> bytes:
-    """Write that events are lost to the listener; a control frame carries no id."""
+    """Encode the notice that the listener has missed events; a control frame carries no id."""
     return f"event: gap\ndata: {json.dumps(asdict(gap), separators=(',', ':'))}\n\n".encode()
 
 
 def marked(data: bytes, seq: int) -> bytes:
-    """Give a frame an id, so that a listener who has read it goes on from there."""
+    """Add an id to a frame, so that a listener that has read it resumes from there."""
     return b"id: %d\n" % seq + data
 
 
 def greeting(client_id: str) -> bytes:
-    """Write the first event of a stream; a control frame carries no id."""
+    """Encode the first event of a stream; a control frame carries no id."""
     return f'event: connect\nretry: {RETRY_MS}\ndata: {{"clientId":"{client_id}"}}\n\n'.encode()
 
 
@@ -318,7 +318,7 @@ class StreamResponse(Response):
     media_type = "text/event-stream"
 
     def __init__(self, streams: Streams, stream: Stream, allowed: Callable[[], Awaitable[bool]] | None = None) -> None:
-        """Serve this stream; ``allowed`` is called before anything is sent, and the stream ends where it says no."""
+        """Serve this stream; ``allowed`` is called before anything is sent, and the stream ends if it returns false."""
         super().__init__(b"", headers=HEADERS)
         del self.headers["content-length"]
         self._streams = streams
@@ -326,7 +326,7 @@ class StreamResponse(Response):
         self._allowed = allowed
 
     async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
-        """Greet, then send whatever is queued."""
+        """Send the greeting, then the queued events."""
         stream = self._stream
         gone = asyncio.ensure_future(disconnect(receive))
         gone.add_done_callback(lambda _task: stream.close())
@@ -358,5 +358,5 @@ async def _flush(stream: Stream, send: Send) -> None:
 
 
 def body_of(data: bytes) -> dict[str, Any]:
-    """Return a message that sends some bytes."""
+    """Return the ASGI message that sends these bytes."""
     return {"type": "http.response.body", "body": data, "more_body": True}

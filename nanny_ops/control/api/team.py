@@ -42,7 +42,7 @@ KEPT: dict[int | str, dict[str, Any]] = {
     409: {"description": "The team is not empty; 'content' in the details counts what it contains"},
 }
 MEMBERS: dict[int | str, dict[str, Any]] = {
-    403: {"description": "Needs the role admin in the team, and of a token the scope admin"},
+    403: {"description": "Needs the role admin in the team; a token needs the scope admin"},
     404: {"description": "No such team, or no such account that you may add"},
 }
 CHANGED: dict[int | str, dict[str, Any]] = {
@@ -54,7 +54,7 @@ MOVED: dict[int | str, dict[str, Any]] = {
     404: {"description": "No such agent or team"},
     409: {"description": "The agent is in a cluster with others, or has open orders"},
 }
-RENEWED: dict[int | str, dict[str, Any]] = {**MEMBERS, 409: {"description": "The key is a file that a setting names"}}
+RENEWED: dict[int | str, dict[str, Any]] = {**MEMBERS, 409: {"description": "The key is a file given in the settings"}}
 KEYS: dict[int | str, dict[str, Any]] = {
     **MEMBERS,
     503: {"description": "The key cannot be read; the message says what to do"},

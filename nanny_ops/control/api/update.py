@@ -1,4 +1,4 @@
-"""Updates of agents: create, list, get, cancel, and take results."""
+"""Updates of agents: create, list, get, cancel, and ingest results."""
 
 from typing import Any
 
@@ -23,8 +23,8 @@ PLACED: dict[int | str, dict[str, Any]] = {
 add_routes(
     router,
     "update",
-    create=Route("Order that an agent installs a release and runs it; needs the role operator.", PLACED, EXAMPLES),
-    list=Route("List updates, newest first; filters must all hold."),
+    create=Route("Order an agent to install and run a release; needs the role operator.", PLACED, EXAMPLES),
+    list=Route("List updates, newest first; all filters must match."),
     get=Route("Show an update.", MISSING),
     cancel=Route(
         "Cancel an update that its agent has not started. Needs the role operator.",
@@ -32,7 +32,7 @@ add_routes(
     ),
     result=Route(
         "Store the result of an update; idempotent, the first result is kept.",
-        {**MISSING, 409: {"description": "Another holds the lease"}},
+        {**MISSING, 409: {"description": "Another claim holds the lease"}},
         RESULTS,
     ),
 )

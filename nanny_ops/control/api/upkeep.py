@@ -1,4 +1,4 @@
-"""How well hosts and guests are kept: what waits, what must be restarted, until when there are fixes."""
+"""Patch status of hosts and guests: pending updates, required reboots, end of support."""
 
 from typing import Annotated
 
@@ -18,8 +18,12 @@ async def list_upkeep(
     control: Control,
     paging: Paging,
     state: Annotated[UpkeepState | None, Query(description="Only those of this state.")] = None,
-    support: Annotated[Support | None, Query(description="Only those whose distribution stands so.")] = None,
-    security: Annotated[bool | None, Query(description="Only those with, or without, security fixes waiting.")] = None,
+    support: Annotated[
+        Support | None, Query(description="Only those whose distribution has this support status.")
+    ] = None,
+    security: Annotated[
+        bool | None, Query(description="Only those with, or without, pending security updates.")
+    ] = None,
     restart: Annotated[bool | None, Query(description="Only those that must, or need not, be restarted.")] = None,
 ) -> Listed[UpkeepRow]:
     """List pending updates of hosts and guests, most first; what was never checked is unknown."""

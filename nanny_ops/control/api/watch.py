@@ -1,7 +1,7 @@
-"""Streams on which people follow an order, a batch or a playbook run, as server-sent events.
+"""Server-sent event streams that follow an order, a batch or a playbook run.
 
-A reader costs its position in the event log and one piece of output, however much there is: events are read from the
-log as fast as the reader takes them.
+A reader costs only its position in the event log and one chunk of output: events are read from the log no faster than
+the reader consumes them.
 """
 
 import asyncio
@@ -42,10 +42,10 @@ from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS
 from nanny_ops.protocol.watch import CLOSED, END, JobSteps, WatchClosed
 
 router = APIRouter(tags=["watch"])
-#: Seconds after which the log is read although nothing woke the reader, as when a target is released; and the shortest
-#: time between two reads, for a batch and for a single order.
+#: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
+#: two reads, for a batch and for a single order.
 READ_EVERY, APART_BATCH, APART = 2.0, 1.0, 0.25
-#: Seconds in which a reader must take what it is sent.
+#: Seconds in which a reader must accept what is sent.
 PATIENCE = 60.0
 #: Positions of earlier releases are long texts; they mean the beginning.
 LastId = Annotated[str | None, Header(max_length=8 * 1024)]
@@ -53,13 +53,13 @@ ANSWERS: dict[int | str, dict[str, Any]] = {
     **STREAM,
     204: {"description": "Last-Event-ID is that of the event `end`: there is nothing more to come"},
     404: {"description": "No such order, batch or run"},
-    429: {"description": f"More than {PER_PERSON} streams of one person"},
+    429: {"description": f"More than {PER_PERSON} streams of one user"},
 }
 
 
 @dataclass(frozen=True)
 class Follower:
-    """Who asks for a stream, and from where it goes on."""
+    """The caller of a stream, and the position to resume from."""
 
     request: Request
     who: Person
@@ -81,7 +81,7 @@ AsFollower = Annotated[Follower, Depends(_follower)]
 async def stream_patch(operation_id: str, follower: AsFollower) -> Response:
     """Follow a patch: events ``status``, ``step``, ``output`` as they come, and ``end``.
 
-    With Last-Event-ID it goes on behind that event. Outputs are sent to operators of the team and to who ordered it.
+    With Last-Event-ID it resumes after that event. Output is sent to operators of the team and to the order's author.
     """
     return await follow(follower, "patch", operation_id)
 
@@ -128,7 +128,7 @@ async def stream_playbook_run(run_id: str, follower: AsFollower) -> Response:
     },
 )
 async def report_steps(operation_id: str, body: JobSteps, agent: AsAgent, control: Control) -> Response:
-    """Store all steps of a running job so far, for those who follow it."""
+    """Store all steps of a running job so far, for its event stream."""
     await control.database.write(
         lambda tx: results.report_steps(tx, agent, operation_id, body.steps, control.clock()), durable=False
     )
@@ -136,7 +136,7 @@ async def report_steps(operation_id: str, body: JobSteps, agent: AsAgent, contro
 
 
 async def follow(follower: Follower, noun: Noun, key: str) -> Response:
-    """Answer with a stream of what happens to one thing. Raises NotFound, RateLimited."""
+    """Return the event stream of one order, batch or run. Raises NotFound, RateLimited."""
     control, who = follower.control, follower.who
     position = position_of(follower.last_event_id) or 0
     position = 0 if position > PAST_END else position  # no event has such a number
@@ -150,7 +150,7 @@ async def follow(follower: Follower, noun: Noun, key: str) -> Response:
         return Response(status_code=204)
     if control.streams.owned(who.id) >= PER_PERSON:
         add_quota_headers(follower.request.scope, Quota(PER_PERSON, 0, control.clock().timestamp() + SHARED_LIFETIME))
-        raise RateLimited("Too many streams of yours are open; close one.", retry_after=60)
+        raise RateLimited("You have too many open streams; close one.", retry_after=60)
     if found.readable and not is_noted and noun in ("patch", "batch"):
         await control.database.write(
             lambda tx: audit.note(tx, "log.read", key, control.clock(), found.team_id, stream="live")
@@ -159,14 +159,14 @@ async def follow(follower: Follower, noun: Noun, key: str) -> Response:
 
 
 class WatchResponse(Response):
-    """Sends one reader what has happened since its position, as fast as it reads, and ends with what it is about."""
+    """Sends one reader the events after its position, at the reader's pace, until the subject has ended."""
 
     media_type = "text/event-stream"
 
     def __init__(
         self, follower: Follower, noun: Noun, key: str, position: int, tick: Callable[[], float] = time.monotonic
     ) -> None:
-        """Go on behind ``position``."""
+        """Resume after ``position``."""
         super().__init__(b"", headers=HEADERS)
         del self.headers["content-length"]
         control = self._control = follower.control
@@ -175,7 +175,7 @@ class WatchResponse(Response):
         self._tick, self._sent = tick, tick()
 
     async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until all has ended, the reader has gone or has lost its rights."""
+        """Send until everything has ended, or the reader has disconnected or lost its rights."""
         streams = self._control.streams
         stream = streams.open(self._follower.peer, self._follower.who.id, None)
         streams.follow(stream, self._follower.who.id, self._key)
@@ -183,12 +183,12 @@ class WatchResponse(Response):
         gone.add_done_callback(lambda _task: stream.close())
         try:
             await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-            # Released clients of playbook runs know a greeting.
+            # Released clients of playbook runs expect a greeting.
             opening = greeting(stream.client_id) if self._noun == "playbook" else b"retry: %d\n\n" % RETRY_MS
             await self._put(send, opening)
             await self._send_all(stream, send)
             await send({"type": "http.response.body", "body": b"", "more_body": False})
-        except TimeoutError:  # the reader takes nothing: the connection is cut, and it may come back with its last id
+        except TimeoutError:  # the reader is stalled: close the connection; it may reconnect with its last id
             return
         finally:
             gone.cancel()
@@ -219,18 +219,18 @@ class WatchResponse(Response):
         return not stream.closed
 
     async def _pause(self, stream: Stream, send: Send, began: float) -> None:
-        """Wait until there may be more; heartbeats go out meanwhile."""
+        """Wait for new events; send heartbeats meanwhile."""
         apart = APART_BATCH if self._noun == "batch" else APART
         await asyncio.sleep(max(0.0, began + apart - self._tick()))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(max(0.0, began + READ_EVERY - self._tick())):
                 await stream.ready.wait()
-        stream.waiting.clear()  # the heartbeats of all streams, which come at any moment of this one's silence
+        stream.waiting.clear()  # heartbeats are sent to all streams at once, so one may come at any time
         if self._tick() - self._sent >= HEARTBEAT and not stream.closed:
             await self._put(send, PING)
 
     async def _put(self, send: Send, data: bytes) -> None:
-        """Send, as fast as it is taken. Raises TimeoutError where nothing is."""
+        """Send with backpressure. Raises TimeoutError if the reader is stalled."""
         async with asyncio.timeout(PATIENCE):
             await send(body_of(data))
         self._sent = self._tick()

@@ -1,6 +1,7 @@
 """The dialect of older agents (NannyAgent 0.0.15): translated here, decided by the same services as for all agents.
 
-Nothing below knows this package: the app gives it to the API as its :class:`~nanny_ops.control.api.state.Translator`.
+No lower layer imports this package: the app gives it to the API as its
+:class:`~nanny_ops.control.api.state.Translator`.
 """
 
 from nanny_ops.control.legacy.action import answer_action as answer_action

@@ -1,6 +1,6 @@
 """``POST /api/agent`` with an ``action``: how older agents enrol, report and are listed.
 
-Each action does what an address of the API does, and is refused in words that these agents understand.
+Each action does what a route of the API does, and fails with messages that these agents recognize.
 """
 
 from collections.abc import Awaitable, Callable
@@ -50,7 +50,7 @@ T = TypeVar("T")
 Json = dict[str, Any]
 #: Agents in one list; this dialect has no pages.
 LISTED = 100
-#: The words of refusals that these agents look for; they read the text, not the status.
+#: Error messages that these agents match on; they read the text, not the status.
 WORDS: dict[tuple[str, type[NannyError]], tuple[int, str]] = {
     ("register", AuthorizationPending): (400, PENDING),
     ("register", SlowDown): (400, PENDING),
@@ -68,7 +68,7 @@ WORDS: dict[tuple[str, type[NannyError]], tuple[int, str]] = {
 
 
 def read_action(raw: bytes) -> Json | None:
-    """Return a body that has an ``action``, None for any other. Cheap where the word does not occur."""
+    """Return a body that has an ``action``, None for any other. Cheap if the body does not contain that string."""
     if b'"action"' not in raw:
         return None
     try:
@@ -79,13 +79,13 @@ def read_action(raw: bytes) -> Json | None:
 
 
 async def answer_action(request: Request, body: Json, take: Take) -> Response:
-    """Carry out the ``action`` of a body on ``POST /api/agent``, and answer in this dialect."""
+    """Perform the ``action`` of a body on ``POST /api/agent``, and answer in this dialect."""
     action = body["action"]
     step = ACTIONS.get(action) if isinstance(action, str) else None
     try:
         if step is None:
             raise UnknownAction(f"There is no such action; known are {', '.join(ACTIONS)}.")
-        # Go writes null for a list that is empty: like a field that is not there.
+        # Go encodes an empty list as null; treat it as a missing field.
         return JSONResponse(await step(request, _without_nulls(body), take))
     except NannyError as error:
         status, word = WORDS.get((str(action), type(error)), (error.status, error.code))
@@ -127,9 +127,9 @@ def _granted(tokens: TokenAnswer) -> Json:
 
 
 async def _refresh(request: Request, body: Json, _take: Take) -> Json:
-    """Trade the refresh token for access; it stays as it is, since these agents keep theirs when told none.
+    """Exchange the refresh token for an access token without rotating it: these agents keep theirs if none is sent.
 
-    The next one exists already; as long as nobody uses it the present one is good.
+    The next refresh token already exists; the current one stays valid until that is used.
     """
     tokens: Any = await _command(request, _read(Refresh, {**body, "action": "refresh"}))
     return {**_granted(tokens), "refresh_token": "", "refresh_token_expires_in": REFRESH_DAYS * 86_400}
@@ -142,10 +142,10 @@ async def _renew(request: Request, body: Json, _take: Take) -> Json:
 
 
 async def _register_with_token(request: Request, body: Json, _take: Take) -> Json:
-    """Enrol by a token; an agent's own token, with which these agents then go on, names the agent it is for."""
+    """Enrol by a token. An agent's own token, which these agents keep using, identifies its agent."""
     try:
         return {"agent_id": (await host_agent(request)).id}
-    except TokenInvalid:  # not an agent's token: one that enrols, or none of ours
+    except TokenInvalid:  # not an agent's token: an enrolment token, or an unknown one
         tokens: Any = await _command(request, _read(RegisterWithToken, body))
     await set_dialect(state_of(request), tokens.agent_id, NANNYAGENT)
     return _granted(tokens)
@@ -217,7 +217,7 @@ def _without_nulls(value: Any) -> Any:
 
 
 def _read(kind: type[T], body: Json) -> T:
-    """Check what was said against a record. Raises BadRequest that names the field."""
+    """Validate the body against a record. Raises BadRequest that names the field."""
     try:
         return cast("T", _ADAPTERS[kind].validate_python(body))
     except ValidationError as error:

@@ -1,4 +1,4 @@
-"""Addresses that only older agents use."""
+"""Routes that only older agents use."""
 
 import asyncio
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
 
 router = APIRouter(tags=["older agents"], responses=FLAT)
 log = structlog.get_logger()
-#: Bytes at the end of an output in which the list of packages is looked for.
+#: Bytes at the end of an output that are searched for the list of packages.
 TAIL = 8 * 1024 * 1024
 #: Parts of a result: under which name an output is kept, and how many bytes a text may have.
 FILES: Mapping[str, Stream] = {"stdout_file": "stdout", "stderr_file": "stderr"}
@@ -39,11 +39,11 @@ PARTS = {
 }
 FORM = {"type": "object", "required": ["exit_code"], "properties": PARTS}
 BODY: dict[str, Any] = {"requestBody": {"required": True, "content": {"multipart/form-data": {"schema": FORM}}}}
-UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "No such thing"}}
+UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "Not found"}}
 BYTES: dict[int | str, dict[str, Any]] = {
     **UNKNOWN,
     200: {"content": {"text/x-shellscript": {"schema": {"type": "string"}}}, "description": "The script's bytes"},
-    400: {"description": "The script is another one than the order's"},
+    400: {"description": "The script is not the order's script"},
     403: {"description": "Another agent's order"},
     409: {"description": "The order has ended"},
     423: {"description": "Another order has the target; this one is sent again"},
@@ -65,7 +65,7 @@ ACKNOWLEDGED: dict[int | str, dict[str, Any]] = {
 async def download_legacy_script(
     collection: str, script_id: str, name: str, who: AsAnyone, control: Control
 ) -> Response:
-    """Hand out a script. An agent's orders carry addresses of their own here: to fetch one is to begin the order."""
+    """Download a script. Each order has its own script URL, and fetching it starts the order."""
     script = await control.database.read(lambda tx: scripts.named(tx, script_id, who.teams))
     if name != orders.file_name(script_id):
         raise NotFound(f"There is no file '{name}'.")
@@ -84,14 +84,14 @@ async def download_legacy_script(
 
 @router.get("/api/scripts/{script_id}/validate", responses=UNKNOWN)
 async def validate_legacy_script(script_id: str, who: AsAnyone, control: Control) -> dict[str, str]:
-    """Tell what a script must hash to, in lower-case hex."""
+    """Return the expected hash of a script, in lower-case hex."""
     script = await control.database.read(lambda tx: scripts.named(tx, script_id, who.teams))
     return {"id": script.id, "sha256": script.sha256, "name": script.name}
 
 
 @router.post("/api/patches/{operation_id}/result", responses=result.ANSWERS, openapi_extra=BODY)
 async def upload_legacy_result(operation_id: str, request: Request, agent: AsAgent, control: Control) -> dict[str, str]:
-    """Take a result: ``exit_code``, ``stdout_file``, ``stderr_file``. Idempotent; the first result stands."""
+    """Store a result: ``exit_code``, ``stdout_file``, ``stderr_file``. Idempotent; the first result is kept."""
     operation = await control.database.read(lambda tx: results.expected(tx, agent, operation_id))
     incoming = await asyncio.to_thread(outputs_of(control).receive, operation.id)
     try:
@@ -120,7 +120,7 @@ async def acknowledge_legacy_reboot(reboot_id: str, agent: AsAgent, control: Con
 
 @router.post("/api/reboot/{reboot_id}/fail", responses=FAILED)
 async def fail_legacy_reboot(reboot_id: str, body: RebootFailure, agent: AsAgent, control: Control) -> RebootAnswer:
-    """Take the report that an agent could not reboot the target."""
+    """Store the report that an agent could not reboot the target."""
     failed = await control.database.write(lambda tx: reboots.fail(tx, agent, reboot_id, body.error, control.clock()))
     operations.count_end(control.counts, failed)
     return RebootAnswer(success=True, message="failure noted")

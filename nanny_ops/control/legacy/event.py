@@ -15,17 +15,17 @@ FIELDS = {
 
 
 def greeting(client_id: str) -> bytes:
-    """Write the first event of a stream."""
+    """Encode the first event of a stream."""
     return f'id:{client_id}\nevent:PB_CONNECT\ndata:{{"clientId":"{client_id}"}}\n\n'.encode()
 
 
 def to_event(client_id: str, payload: dict[str, Any]) -> bytes | None:
-    """Write an event, named as its channel; None for an order that this dialect cannot express."""
+    """Encode an event, named as its channel; None for an order that this dialect cannot express."""
     record = to_legacy(payload["record"])
     if record is None:
         return None
     data = json.dumps({"record": record, "action": payload["action"]}, separators=(",", ":"))
-    # These agents drop every line with this word in it, wherever it stands; escaped it means the same.
+    # These agents drop every line that contains this word; the escaped form is the same JSON value.
     data = data.replace("clientId", "client\\u0049d")
     return f"id:{client_id}\nevent:{record['collectionName']}\ndata:{data}\n\n".encode()
 
@@ -36,7 +36,7 @@ def may_repeat(payload: dict[str, Any]) -> bool:
 
 
 def rename_fields(report: str, raw: bytes) -> bytes:
-    """Return a report of Proxmox VE with today's names of its fields; what is not an object is returned unchanged."""
+    """Return a report of Proxmox VE with the current field names; what is not an object is returned unchanged."""
     names = FIELDS[report]
     if not any(f'"{name}"'.encode() in raw for name in names):
         return raw

@@ -11,7 +11,7 @@ from nanny_ops.protocol.metrics import SystemMetrics
 
 
 def to_reading(agent: HostAgent, metrics: LegacyMetrics, now: datetime) -> tuple[SystemMetrics, bytes]:
-    """Return a reading as the services take it, and as it is stored: without fields that the agent did not send."""
+    """Return a reading as the services expect it, and as it is stored: without fields that the agent did not send."""
     system = metrics.system_metrics
     used, total = _bytes(system.memory_used_gb), _bytes(system.memory_total_gb)
     disk_used, disk_total = _bytes(system.disk_used_gb), _bytes(system.disk_total_gb)

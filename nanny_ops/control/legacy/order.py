@@ -22,9 +22,9 @@ from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.realtime import REBOOT_OPERATIONS
 
-#: Takes the place of an order's id in the address of a script that belongs to none.
+#: Placeholder for the order id in the URL of a script that belongs to no order.
 SCRIPTS = "scripts"
-#: What this dialect calls the states of a reboot; it has no word for a cancelled one.
+#: This dialect's names for the states of a reboot; it has none for cancelled.
 REBOOT_STATES = {
     Status.PENDING: "sent",
     Status.DELIVERED: "sent",
@@ -78,13 +78,13 @@ def file_name(script_id: str) -> str:
 
 
 def never_started(operation: Operation) -> bool:
-    """Return whether an order ended, or had to wait, before its script was fetched: its result is of no run."""
+    """Return whether an order ended, or had to wait, before its script was fetched: its result is then void."""
     waits = operation.asked_at is not None
     return operation.started_at is None and (waits or Status(operation.status) in ENDED)
 
 
 def to_result(operation_id: str, exit_code: str, listed: list[PackageChange] | None) -> ResultMetadata:
-    """Return a result as the services take it. Raises ValidationFailed.
+    """Return a result as the services expect it. Raises ValidationFailed.
 
     ``listed`` is None where the script printed no list of packages.
     """
@@ -158,7 +158,7 @@ def _common(record: dict[str, Any], collection: str) -> dict[str, Any]:
 
 
 def read_packages(stdout: bytes) -> list[PackageChange] | None:
-    """Return the packages that an output lists, None where it holds no list of them."""
+    """Return the packages that an output lists, or None if it has no list."""
     try:
         return parse(stdout)
     except ValueError:

@@ -15,7 +15,7 @@ from nanny_ops.protocol.package_list import plain
 
 #: Seconds for the syntax check.
 DEADLINE = 90
-#: What ``NAME`` in a recipe's pattern matches: a package or unit, after words that are none.
+#: What ``NAME`` in a recipe's pattern matches: a package or unit, after any filler words.
 _FILLER = (
     r"(?:the|an?|all|packages?|services?|units?|and|on|it|them|if|of|"
     r"security|pending|updates|patches|hosts?|nodes?|guests?)\b"

@@ -131,7 +131,7 @@ class RunLog:
 
     @classmethod
     def of(cls, folder: Folder, secrets: list[str]) -> "RunLog":
-        """Open both."""
+        """Open both files."""
         return cls(_private(folder.events, "a"), _private(folder.output, "ab", buffering=0), secrets)
 
     def emit(self, event: PlaybookEvent) -> None:
@@ -154,7 +154,7 @@ class RunLog:
         return self
 
     def __exit__(self, *_error: object) -> None:
-        """Close both."""
+        """Close both files."""
         self.records.close()
         self.output.close()
 

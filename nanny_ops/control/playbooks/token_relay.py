@@ -22,7 +22,7 @@ def main() -> None:
     """Execute ansible-playbook with the same arguments and the parent's token."""
     program = str(Path(sys.executable).parent / "ansible-playbook")
     given = os.environ | read_token(Path(f"/proc/{os.getppid()}/environ"))
-    os.execve(program, [program, *sys.argv[1:]], given)  # noqa: S606  becomes it: no process is started
+    os.execve(program, [program, *sys.argv[1:]], given)  # noqa: S606  replaces this process; none is started
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """Queries to agents when an order is placed, since their last report may be outdated.
 
-A query is an event that is sent once and never replayed. The answer is what the agent reports at
-any other time, too: its policy, or a reading of Proxmox VE.
+A query is an event that is sent once and never replayed. The answer is an ordinary report: its policy, or a reading of
+Proxmox VE.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -25,7 +25,7 @@ TOPIC = "questions"
 
 @dataclass
 class Noted:
-    """The agents that a step places orders for, and those whose policy forbids one, with the report's time."""
+    """The agents that a step places orders for, and those whose policy forbids one, with the time of that report."""
 
     ordered: set[str] = field(default_factory=set)
     forbidden: dict[str, int] = field(default_factory=dict)
@@ -36,7 +36,7 @@ _NOTED: ContextVar[Noted | None] = ContextVar("noted", default=None)
 
 @contextmanager
 def noting() -> Iterator[Noted]:
-    """Note what the steps within hang on; elsewhere nothing is noted."""
+    """Record which agents the enclosed steps depend on; outside this context nothing is recorded."""
     noted = Noted()
     before = _NOTED.set(noted)
     try:
@@ -46,13 +46,13 @@ def noting() -> Iterator[Noted]:
 
 
 def note_order(agent_id: str) -> None:
-    """Note that an order is made for an agent."""
+    """Record that an order is placed for an agent."""
     if (noted := _NOTED.get()) is not None:
         noted.ordered.add(agent_id)
 
 
 def note_forbidden(agent: Agent, reported_at: int) -> None:
-    """Note that the policy that an agent reported at this instant forbids an order, if the agent can be asked."""
+    """Record that the policy reported at this time forbids an order, if the agent supports queries."""
     if (noted := _NOTED.get()) is not None and QUESTIONS in agent.features:
         noted.forbidden[agent.id] = reported_at
 

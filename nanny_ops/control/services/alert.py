@@ -22,7 +22,7 @@ from nanny_ops.protocol.patch_batch import Select
 LABELS = ("nanny_target", "vmid", "id", "guest", "hostname", "host", "instance", "node")
 EXPORTER_ID = re.compile(r"(?:lxc|qemu|node)/(.+)")
 PORT = re.compile(r"\[(.+)\]:\d+|([^:]+):\d+")
-#: Open investigations of an agent from which alerts start no more, so that a storm adds no load.
+#: Number of open investigations of an agent at which alerts start no more, so that an alert storm adds no load.
 MAX_OPEN = 4
 Targets = Mapping[str, Sequence[Candidate]]
 

@@ -37,7 +37,7 @@ DOWN = frozenset(
 )
 #: HA states of guests that are meant to be off; they are no members of their groups.
 HA_OFF = frozenset({"stopped", "disabled", "ignored"})
-#: The vote of a node with an agent counts only if that was heard within three of its usual reports.
+#: The vote of a node with an agent counts only if it was reported within three reporting intervals.
 HEARD_WITHIN = timedelta(seconds=90)
 HA = "ha:"
 #: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.

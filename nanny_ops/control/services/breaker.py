@@ -1,7 +1,7 @@
-"""A node that fails for reasons of its own, order after order, is given a rest before batches go on there.
+"""Circuit breaker for nodes: after repeated technical failures, batch orders on the node are paused.
 
-After some failures in a row its orders of batches wait. When the rest is over one of them is tried: if that comes to
-an end of its own, the others go on, else the node rests again. Orders that a person has placed singly are not kept.
+After the pause, one order is tried: if it ends without a technical failure the others continue, otherwise the node is
+paused again. Orders that a user placed individually are not paused.
 """
 
 from collections.abc import Collection, Mapping
@@ -21,7 +21,7 @@ from nanny_ops.protocol.agent import Resting
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.operation import Outcome
 
-#: What speaks against the node and not against what was patched: a package that fails is no reason to stop others.
+#: Outcomes that are the node's fault and not the target's: a failing package is no reason to stop other orders.
 TECHNICAL = frozenset(
     {
         Outcome.AGENT_ERROR,
@@ -39,14 +39,14 @@ SWEEP = 200
 
 @dataclass(frozen=True)
 class Rest:
-    """When a node is given a rest: after how many failures in a row, and for how long."""
+    """After how many consecutive failures a node is paused, and for how long."""
 
     failures: int = 3
     pause: timedelta = timedelta(minutes=15)
 
 
 def note(tx: Tx, operation: Operation, now: datetime) -> None:
-    """Count the end of a patch that had begun: a technical failure adds to its agent's row, anything else ends it."""
+    """Count the end of a started patch: a technical failure increments its agent's count, anything else resets it."""
     if operation.kind != "patch" or operation.started_at is None or operation.outcome == Outcome.CANCELLED:
         return
     store.lock(tx, operation.agent_id)
@@ -74,19 +74,19 @@ def sweep(tx: Tx, rest: Rest, now: datetime) -> list[store.Breaker]:
 
 
 def why_wait(tx: Tx, operation: Operation, rest: Rest, busy: bool, now: datetime) -> str:
-    """Say why an order of a batch must wait for its node; empty if it need not. ``busy``: another order runs there."""
+    """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
     row = store.get(tx, operation.agent_id) if operation.batch_id else None
     if row is None or row.failures < rest.failures:
         return ""
     until = from_micros(row.failed_at) + rest.pause
     why = f"Its node failed {row.failures} times in a row, last with {row.reason}"
     if now < until:
-        return f"{why}; it rests until {stamp(until)}, unless a person resumes it."
+        return f"{why}; it is paused until {stamp(until)}, unless a user resumes it."
     return f"{why}; another order is tried there first." if busy else ""
 
 
 def resting(tx: Tx, ids: Collection[str], rest: Rest, now: datetime) -> Mapping[str, Resting]:
-    """Return which of these agents' nodes rest, or are tried again, with why, by agent."""
+    """Return, by agent, the reason for each of these agents' nodes that is paused or being retried."""
     found = store.some(tx, ids)
     return {
         key: Resting(
@@ -101,7 +101,7 @@ def resting(tx: Tx, ids: Collection[str], rest: Rest, now: datetime) -> Mapping[
 
 
 def resume(tx: Tx, person: Person, agent_id: str, now: datetime) -> agents.Agent:
-    """End an agent's rest. Idempotent. Raises NotFound, Forbidden."""
+    """End an agent's pause. Idempotent. Raises NotFound, Forbidden."""
     agent = agents.get(tx, agent_id, person.teams)
     if agent is None:
         raise NotFound(f"There is no agent '{agent_id[:64]}'.")

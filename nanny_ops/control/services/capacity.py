@@ -1,7 +1,7 @@
-"""How many patches run at once: on a node, on a storage of protected guests, in a cluster. The oldest goes first.
+"""Limits on concurrent patches: per node, per storage of protected guests, per cluster. The oldest goes first.
 
-An order that may not begin has to ask again. Older ones that ask too and could begin count as if they ran, so
-that none is passed by for ever; older ones whose own target is taken, or whose node rests, do not.
+An order that may not start has to retry. Older waiting orders that could start count as running, so that none starves;
+those whose own target is busy, or whose node is paused, do not.
 """
 
 import re
@@ -22,8 +22,8 @@ from nanny_ops.protocol.clock import micros
 
 DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
 VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
-#: Seconds after which an order that waits asks again: the first in the row, each place behind it, and at most. The last
-#: must be shorter than the time for which an order keeps its place.
+#: Seconds until a waiting order retries: for the first in the queue, for each further position, and at most. The
+#: maximum must be shorter than the time for which an order keeps its position.
 FIRST, EACH, LAST = 15, 3, 120
 #: Waiting orders that are notified at once of free capacity.
 NEXT = 4
@@ -31,7 +31,7 @@ NEXT = 4
 
 @dataclass(frozen=True)
 class Bounds:
-    """How many patches run at once, and when a node is given a rest."""
+    """Limits on concurrent patches, and when a node is paused."""
 
     node: int = 4
     storage: int = 4
@@ -40,14 +40,14 @@ class Bounds:
 
 
 def bounds_of(settings: Settings) -> Bounds:
-    """Return the bounds that are set."""
+    """Return the configured limits."""
     rest = Rest(settings.patch_rest_failures, timedelta(seconds=settings.patch_rest_seconds))
     return Bounds(settings.patch_node_limit, settings.patch_storage_limit, settings.patch_cluster_limit, rest)
 
 
 @dataclass(frozen=True)
 class Wait:
-    """Why an order may not begin now, after how many seconds it may ask again, and which bound it is."""
+    """Why an order may not start now, the seconds until it may retry, and which limit applies."""
 
     why: str
     retry_after: int
@@ -57,7 +57,7 @@ class Wait:
 def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_since: int) -> Wait | None:
     """Return why a patch must wait although its target is free; None if it may begin.
 
-    On PostgreSQL others of its cluster are held back until this transaction ends, or two would take the last place.
+    On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
     """
     if operation.kind != "patch":
         return None
@@ -82,7 +82,7 @@ def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_sinc
 
 
 def next_ones(tx: Tx, ended: Operation, now: datetime, asked_since: int) -> list[Operation]:
-    """Return the oldest that ask in the cluster of an ended patch, which has made room for one of them."""
+    """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
     if ended.kind != "patch":
         return []
     scope, at = store.scope_of(tx, ended.agent_id), micros(now)
@@ -98,7 +98,7 @@ def _older(
     bounds: Bounds,
     now: datetime,
 ) -> list[Operation]:
-    """Return those that ask too, came earlier and could begin."""
+    """Return the older waiting orders that could start."""
     taken = {_place(order) for order in running}
     found, resting = [], {}
     for order in asking:

@@ -80,7 +80,7 @@ def names_of(certificate: bytes) -> list[str]:
 
 
 def get_renewal_reason(authority: bytes, certificate: bytes, names: Collection[str], now: datetime) -> str:
-    """Return why a certificate must be replaced, or an empty text. Raises SettingsError for an unreadable one."""
+    """Return why a certificate must be replaced, or an empty string. Raises SettingsError for an unreadable one."""
     loaded = _load(certificate)
     if set(names_of(certificate)) != {str(_general(name).value) for name in names}:
         return "it is for other names"

@@ -36,8 +36,8 @@ KINDS: dict[str, str] = {
     "storage.relieved": "a storage that was full is below 85 %",
     "restart.needed": "a host or guest needs a restart after an update; reason, and the operation that reported it",
     "restart.settled": "a host or guest does not need a restart any more",
-    "node.resting": "a node rests after repeated failures; failures, reason and end of the rest",
-    "node.resumed": "the rest of a node has ended; the order or user that ended it",
+    "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",
+    "node.resumed": "the pause of a node has ended; the order or user that ended it",
     "maintenance.created": "a maintenance of nodes was started",
     "maintenance.step": "a maintenance has ordered a step; node, step and order",
     "maintenance.node_done": "a maintenance has finished with a node; node and its state",
@@ -105,7 +105,7 @@ _SIZE = re.compile(r"(?:^|,)size=([0-9.]+[KMGT]?)")
 
 @dataclass(frozen=True)
 class Place:
-    """Where things happen: a team's scope."""
+    """The team and scope of an event."""
 
     team_id: str
     scope: str

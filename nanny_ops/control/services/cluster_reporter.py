@@ -1,9 +1,9 @@
-"""Who speaks for a cluster: the first agent that does, until it falls silent.
+"""Election of a cluster's reporter: the first agent that reports the cluster, until it goes silent.
 
-A lease in the cluster's row, renewed by each report that holds the cluster's part, and decided under the lock that
-lets one control plane at a time take reports; so two of them on one PostgreSQL agree. Another agent takes over when the
-lease is over, when the speaker was revoked or has left, or when the speaker has lost the quorum that the other one has;
-it is never taken from a speaker that is well, so that nothing flaps.
+The reporter holds a lease in the cluster's row, renewed by each report with cluster-wide data. It is elected under the
+lock that serializes reports, so two control planes on one PostgreSQL agree. Another agent takes over when the lease
+expires, when the reporter was revoked or has left, or when the reporter has lost a quorum that the other agent has. A
+healthy reporter is never replaced, so the role does not flap.
 """
 
 from dataclasses import replace
@@ -19,13 +19,13 @@ SECOND = 1_000_000
 
 
 def until(last: Reporter | None, now: int) -> int:
-    """Return when an agent that reports now counts as silent, by the pause between its reports. Microseconds."""
+    """Return when an agent that reports now will count as silent, based on its reporting interval, in microseconds."""
     pause = (now - last.heard_at) * 22 // 10 if last is not None else 0
     return now + min(max(pause, PATIENCE * SECOND), LONGEST * SECOND)
 
 
 def is_vacant(tx: Tx, scope: Scope, agent_id: str, now: int) -> bool:
-    """Return whether an agent may speak for a cluster: it does already, or nobody does."""
+    """Return whether an agent may be the cluster's reporter: it already is, or there is none."""
     if scope.speaker in {None, agent_id} or (scope.speaker_until or 0) < now:
         return True
     holder = agents.find(tx, scope.speaker or "")
@@ -33,5 +33,5 @@ def is_vacant(tx: Tx, scope: Scope, agent_id: str, now: int) -> bool:
 
 
 def elect(scope: Scope, agent_id: str, until_: int) -> Scope:
-    """Return the row in which an agent speaks for the cluster."""
+    """Return the cluster's row with this agent as its reporter."""
     return replace(scope, speaker=agent_id, speaker_until=until_)

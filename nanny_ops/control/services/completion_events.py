@@ -1,4 +1,4 @@
-"""The end of an order as an event of the fleet, so that whoever follows what happens hears of it."""
+"""Emit a fleet event when an order ends."""
 
 from datetime import datetime
 

@@ -24,7 +24,7 @@ class Definitions(Generic[T]):
 
     noun: str
     find: Callable[[Tx, str, Collection[str]], list[T]]
-    #: A name is a segment of an address, and these segments are routes.
+    #: A name is a segment of a URL, and these segments are routes.
     reserved: Collection[str] = ()
 
     def get(self, tx: Tx, teams: Collection[str], key: str) -> T:
@@ -70,7 +70,7 @@ class Definitions(Generic[T]):
 
 
 def lock(tx: Tx, team_id: str) -> None:
-    """Keep other control planes from the windows, schedules and rollouts of a team until the commit."""
+    """Lock a team's windows, schedules and rollouts against other control planes until the commit."""
     if not tx.only_reads:
         parent_order.lock(tx, team_id)
 

@@ -1,4 +1,4 @@
-"""Health of the services that the control plane uses, found by asking them."""
+"""Health checks of the services that the control plane depends on."""
 
 import asyncio
 import time
@@ -20,7 +20,7 @@ TIMEOUT, CACHED = 2.0, 30.0
 
 @dataclass(frozen=True)
 class Dependency:
-    """The result of one check; ``latency_ms`` is null if nothing was asked."""
+    """The result of one check; ``latency_ms`` is null if no request was sent."""
 
     status: Status
     latency_ms: float | None = None

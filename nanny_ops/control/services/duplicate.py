@@ -1,8 +1,8 @@
 """Detect one identity on two machines, such as a cloned guest: report it once, and clear it when it has stopped.
 
-Two machines show it in two ways. Each opens a stream and so replaces the other's, again and again; that may also be a
-broken line, so it counts for an hour after the last replacement. Or a refresh token comes back that was traded in long
-before: a copy (or an old snapshot) of the token file. That ends the identity for both, and counts until it is revoked.
+There are two signs. The machines keep replacing each other's streams; that may also be a bad connection, so it counts
+for an hour after the last replacement. Or a refresh token is reused long after it was exchanged: a copy (or an old
+snapshot) of the token file. That ends the identity for both, and counts until it is revoked.
 """
 
 from dataclasses import replace

@@ -95,7 +95,7 @@ def describe(tx: Tx, user_code: str, now: datetime) -> dict[str, Any]:
 def decide(tx: Tx, person: Person, user_code: str, *, allow: bool, now: datetime, team: str = "") -> None:
     """Allow or deny a pending request, once; an allowed agent joins the team.
 
-    Raises NotFound, Conflict, Forbidden, and ValidationFailed where it could be one of several.
+    Raises NotFound, Conflict, Forbidden, and ValidationFailed if the team is ambiguous.
     """
     team_id = person.team_for("operator", "enrol", team) if allow else person.teams_for("operator", "enrol")[0]
     code = _undecided(tx, user_code, now)

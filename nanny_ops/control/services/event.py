@@ -1,4 +1,4 @@
-"""What has happened in the fleet, as people see it."""
+"""Fleet events for users."""
 
 from typing import Any, get_args
 
@@ -17,9 +17,9 @@ ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 def page(
     tx: Tx, who: Person, limit: int, offset: int, kind: str, about: str, behind: int
 ) -> tuple[list[dict[str, Any]], int]:
-    """Return a page of what happened in a person's teams, newest first, and how many there are.
+    """Return a page of the events of a user's teams, newest first, and the total.
 
-    ``kind`` is that of an event, or the noun that several kinds begin with.
+    ``kind`` is the kind of an event, or a noun that is the prefix of several kinds.
     """
     subjects = [subject(team) for team in who.teams]
     kinds = [item for item in dict.fromkeys((*KINDS, *ENDS)) if item == kind or item.startswith(f"{kind}.")]
@@ -28,9 +28,9 @@ def page(
 
 
 def missed(tx: Tx, who: Person, last_seen: int | None) -> Replay:
-    """Return what a listener has missed behind ``last_seen``; without it, nothing. Too much, or what is lost, is a gap.
+    """Return the events after ``last_seen`` (none without it), or a gap if there are too many or some were deleted.
 
-    There is no present state to send instead: after a gap a client reads the lists again.
+    There is no current state to send instead: after a gap a client reads the lists again.
     """
     first, upto = store.bounds(tx)
     if last_seen is None:

@@ -45,7 +45,7 @@ HELP: dict[str, str] = {
     "pve_replication_failed_syncs": "Failures in a row of a replication job.",
     "pve_not_backed_up_info": "A guest that no backup job covers.",
     "pve_not_backed_up_total": "Number of guests of a cluster that no backup job covers, as far as known.",
-    "nanny_node_resting": "A node that rests after repeated failures; orders of batches wait.",
+    "nanny_node_resting": "A node that is paused after repeated failures; orders of batches wait.",
     "nanny_pve_unknown": "An object whose state is unknown, since no agent reports it.",
     "nanny_pve_age_seconds": "Seconds since a cluster, node, guest or storage was last reported.",
 }
@@ -68,18 +68,18 @@ Row = Mapping[str, Any]
 
 @dataclass
 class Page:
-    """Lines by the name of their metric, each from its first label on."""
+    """Sample lines by metric name, each starting at its first label."""
 
     lines: dict[str, list[str]] = field(default_factory=lambda: {name: [] for name in HELP})
 
     def add(self, metric: str, value: int, labels: str, /, **more: str) -> None:
-        """Add one sample; ``labels`` is what all samples of one object have, written by :func:`written`."""
+        """Add one sample; ``labels`` are the object's common labels, formatted by :func:`written`."""
         if more:
             labels = f"{labels},{written(**more)}"
         self.lines[metric].append(f"{labels}}} {value}")
 
     def text(self) -> bytes:
-        """Return all of it in the text format 0.0.4."""
+        """Return the page in the text format 0.0.4."""
         return "".join(self._blocks()).encode()
 
     def _blocks(self) -> Iterator[str]:
@@ -91,7 +91,7 @@ class Page:
 
 
 def written(**labels: str) -> str:
-    """Return labels as text; their values may hold anything."""
+    """Format labels; their values may contain any character."""
     return ",".join([f'{key}="{_escape(text)}"' for key, text in labels.items()])
 
 

@@ -1,6 +1,6 @@
-"""Clusters, nodes, guests, storages and failed tasks as people see them: what was said, by whom, and how old it is.
+"""Clusters, nodes, guests, storages and failed tasks for users: the reported data, its source and its age.
 
-What nobody can say now is ``unknown``, whatever was said last: neither running nor stopped, and not well.
+An object that no agent reports now is ``unknown``, whatever its last state: not running, stopped or healthy.
 """
 
 from collections import Counter
@@ -32,11 +32,11 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 
 Measured = store.Node | store.Guest | storages_.Storage
 MeasuredNoun = Literal["guest", "node", "storage"]
-#: Most objects of one kind in a response to a monitoring system.
+#: Maximum number of objects of one kind in a response to a monitoring system.
 MOST = 100_000
-#: Names in a sentence that says what there is.
+#: Maximum number of names listed in an error message.
 NAMED = 20
-#: The first words of sections that say something of each kind of object.
+#: Prefixes of the sections that describe each kind of object.
 SECTIONS: dict[type, frozenset[str]] = {
     store.Cluster: frozenset({"cluster", "rights", "resources", "guests", "storages"}),
     store.Node: frozenset({"node", "nodes"}),
@@ -44,7 +44,7 @@ SECTIONS: dict[type, frozenset[str]] = {
     storages_.Storage: frozenset({"storage", "storages"}),
     tasks_.Task: frozenset({"task", "tasks"}),
 }
-#: The part that guests of a kind do not have: a line for all guests says nothing of them.
+#: The section that guests of a kind do not have: a fact about all guests does not apply to them.
 _OTHER_KIND = {"lxc": "guest.agent", "qemu": "guest.addresses"}
 
 
@@ -58,7 +58,7 @@ class Page:
 
 @dataclass(frozen=True)
 class Fleet:
-    """Everything, rendered; ``bodies`` are the reports of nodes and guests, by our id."""
+    """All objects as responses; ``bodies`` are the reports of nodes and guests, by our id."""
 
     clusters: list[dict[str, Any]]
     nodes: list[dict[str, Any]]
@@ -74,7 +74,7 @@ def clusters(tx: Tx, who: Person, limit: int, offset: int, name: str, now: datet
 
 
 def nodes(tx: Tx, who: Person, limit: int, offset: int, cluster: str, name: str, now: datetime, **more: Any) -> Page:
-    """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that is not there."""
+    """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that does not exist."""
     found, total = store.node_page(tx, who.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more)
     if not total:
         _must_be(tx, who, cluster)
@@ -82,7 +82,7 @@ def nodes(tx: Tx, who: Person, limit: int, offset: int, cluster: str, name: str,
 
 
 def guests(tx: Tx, who: Person, limit: int, offset: int, wanted: store.GuestFilter, now: datetime) -> Page:
-    """List guests. Raises NotFound for a cluster or node that is not there."""
+    """List guests. Raises NotFound for a cluster or node that does not exist."""
     found, total = store.guest_page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
         _must_be(tx, who, wanted.cluster, wanted.node)
@@ -90,7 +90,7 @@ def guests(tx: Tx, who: Person, limit: int, offset: int, wanted: store.GuestFilt
 
 
 def storages(tx: Tx, who: Person, limit: int, offset: int, wanted: storages_.StorageFilter, now: datetime) -> Page:
-    """List storages. Raises NotFound for a cluster or node that is not there."""
+    """List storages. Raises NotFound for a cluster or node that does not exist."""
     found, total = storages_.page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
         _must_be(tx, who, wanted.cluster, wanted.node)
@@ -98,7 +98,7 @@ def storages(tx: Tx, who: Person, limit: int, offset: int, wanted: storages_.Sto
 
 
 def tasks(tx: Tx, who: Person, limit: int, offset: int, wanted: tasks_.TaskFilter, now: datetime) -> Page:
-    """List tasks that failed. Raises NotFound for a cluster or node that is not there."""
+    """List tasks that failed. Raises NotFound for a cluster or node that does not exist."""
     found, total = tasks_.page(tx, who.teams, limit, offset, wanted)
     if not total:
         _must_be(tx, who, wanted.cluster, wanted.node)
@@ -106,7 +106,7 @@ def tasks(tx: Tx, who: Person, limit: int, offset: int, wanted: tasks_.TaskFilte
 
 
 def everything(tx: Tx, who: Person, cluster: str, now: datetime) -> Fleet:
-    """Return what metrics are made of, for a person's teams or for one cluster, by its id or name.
+    """Return the objects to export as metrics, for a person's teams or for one cluster, by its id or name.
 
     Raises NotFound.
     """
@@ -167,7 +167,7 @@ def measured(tx: Tx, who: Person, noun: MeasuredNoun, key: str) -> Measured:
 
 
 def object_of(resource: Thing) -> str:
-    """Return what an object is called in readings of usage."""
+    """Return an object's name in usage readings."""
     match resource:
         case store.Guest():
             return usage.guest_key(resource.kind, resource.vmid)
@@ -195,7 +195,7 @@ def _detail(tx: Tx, resource: Thing | None, noun: str, key: str, now: datetime) 
 
 
 def _known(tx: Tx, resource: Thing, now: datetime) -> list[dict[str, Any]]:
-    """Return how well each part is known: a line of its own counts before one for all things of a section."""
+    """Return the quality of each section; a fact about the object overrides one about the whole section."""
     scope = resource.id if isinstance(resource, store.Cluster) else resource.scope
     lines = facts.about(tx, scope, resource.reported_by, all_names(resource), SECTIONS[type(resource)])
     foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, store.Guest) else None
@@ -211,7 +211,7 @@ def _known(tx: Tx, resource: Thing, now: datetime) -> list[dict[str, Any]]:
 
 
 def _trouble(resource: Thing, lines: Mapping[tuple[str, str], Mapping[str, str]]) -> dict[str, int]:
-    """Count the parts that are not known as they are now, per state, those too of which one line tells for all."""
+    """Count the sections whose data is not current, by state, including facts that apply to all objects."""
     found: dict[str, str] = {}
     for name in ("", *sorted(all_names(resource) - own_names(resource)), *sorted(own_names(resource))):
         found.update(lines.get((resource.reported_by, name), {}))
@@ -234,7 +234,7 @@ def _fact(line: facts.Fact, now: datetime) -> dict[str, Any]:
 
 
 def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dict[str, Any]]:
-    """Return objects as people see them, guests with their upkeep."""
+    """Return objects as responses, guests with their patch status."""
     kept = upkeep.of_guests(tx, [resource for resource in resources if isinstance(resource, store.Guest)], now)
     return [
         {**shown, **kept.get(shown["id"], {})} for shown in _without_upkeep(resources, sources_of(tx, resources, now))
@@ -356,7 +356,7 @@ def _task(resource: tasks_.Task, sources: Sources) -> dict[str, Any]:
 
 
 def _usage_and_quality(resource: store.Node | store.Guest, sources: Sources) -> dict[str, Any]:
-    """Return the last reading of usage (None: none), and how many parts are not known as they are now, per state."""
+    """Return the last usage reading or None, and the number of sections whose data is not current, by state."""
     reading = reading_of(resource, object_of(resource), sources)
     return {
         "usage": None if reading is None else {key: value for key, value in reading.items() if value is not None},

@@ -19,7 +19,7 @@ Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
 
 
 class Entry(NamedTuple):
-    """A guest as lists show it; ``updates`` is one word for its upkeep, and empty for a template."""
+    """A guest as lists show it; ``updates`` summarizes its patch status, and empty for a template."""
 
     guest: GuestSummary
     status: str
@@ -90,7 +90,7 @@ def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, 
 
 
 def updates_of(found: Assessment) -> Updates:
-    """Return one word for the upkeep of a guest or host."""
+    """Return the patch status of a guest or host as one keyword."""
     return "security" if found.state == "pending" and found.waits.security else found.state
 
 

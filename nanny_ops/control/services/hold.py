@@ -1,9 +1,9 @@
-"""Which packages an order leaves because of exceptions: those of the day while it waits, then those it began with.
+"""Packages that an order excludes because of package exceptions.
 
-An order keeps the exclusions that a person wrote into it, and beside them the holds that exceptions add. While it waits
-the holds are found anew whenever it is shown or told; when it begins they are written down, and its agent is told what
-to leave in the answer that lets it begin. Agents that do not listen to that answer run what they were told first: where
-an exception has been added since, their order is refused instead of begun.
+An order stores the exclusions that a user gave and, separately, the holds that exceptions add. While the order is
+pending, the holds are recomputed whenever it is shown or sent. When it starts they are stored, and sent to the agent in
+the response that starts it. Older agents ignore that response and run the order as first received: if an exception was
+added since, their order is refused instead of started.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -25,12 +25,12 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch_order import Hold, HoldScope
 
-#: The widest first; the narrowest explains a package that several exceptions hold.
+#: Widest first; if several exceptions hold a package, the narrowest gives the reason.
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
 
 
 def of(rows: Collection[Held], agent: Agent, guest: Tagged | None, target: str) -> list[Hold]:
-    """Return what is held back on one target, each package once: the narrowest exception explains it."""
+    """Return the holds of one target, one per package, with the reason of the narrowest exception."""
     mine = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
     objects = {
         "fleet": {""},
@@ -49,13 +49,13 @@ def of(rows: Collection[Held], agent: Agent, guest: Tagged | None, target: str) 
 
 
 def written(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
-    """Return what was asked with these holds in place of those it had."""
+    """Return a request with its holds replaced by these."""
     plain = {name: value for name, value in request.items() if name != "holds"}
     return {**plain, "holds": [asdict(hold) for hold in held]} if held else plain
 
 
 def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation]:
-    """Return orders as they would begin now; what has begun or ended, and what is no patch, as it is."""
+    """Return orders with their current holds; started or ended orders and other kinds are unchanged."""
     waiting = [hold for hold in found if hold.kind == "patch" and Status(hold.status) in UNBEGUN]
     rows = {team: store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
     matched = _matched(tx, waiting, rows)
@@ -64,14 +64,14 @@ def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation
 
 
 def open_in(tx: Tx, team_id: str, rows: Sequence[Held]) -> list[Operation]:
-    """Return a team's open patches on whose targets one of these exceptions counts, the oldest first."""
+    """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
     return [order for order, held in _matched(tx, operations.open_patches(tx, team_id), {team_id: rows}) if held]
 
 
 def begin(tx: Tx, operation: Operation, now: datetime, *, amends: bool) -> tuple[Operation, str]:
-    """Return a patch as it is to begin now, and why it must not: an agent that does not listen lacks an exclusion.
+    """Return a patch with its current holds, and a refusal if its agent cannot be sent a new exclusion.
 
-    On PostgreSQL nobody changes the team's exceptions until this transaction ends.
+    On PostgreSQL this locks the team's exceptions until the transaction ends.
     """
     if operation.kind != "patch":
         return operation, ""
@@ -84,7 +84,7 @@ def begin(tx: Tx, operation: Operation, now: datetime, *, amends: bool) -> tuple
     if not missed or operation.request["mode"] == "dry-run":
         return operation, ""
     why = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
-    return operation, f"{why} The agent's version cannot be told of that any more; order it anew."
+    return operation, f"{why} This version of the agent cannot update the order; place it again."
 
 
 def _matched(

@@ -1,4 +1,4 @@
-"""Hosts and guests as an inventory wants them: a thousand in one answer, with who carries out an order for each."""
+"""Hosts and guests for inventories: a thousand per response, each with the agent that runs its orders."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,13 +19,13 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox import Guest
 from nanny_ops.protocol.host import HostRow
 
-#: Agents of one installation that are looked at: their rows come before those of guests.
+#: Maximum number of agents that are read; their rows come before those of guests.
 EVERY = 100_000
 
 
 @dataclass(frozen=True)
 class _Known:
-    """Who speaks for which node, and how each thing is kept."""
+    """The agent of each node, and the patch status of each target."""
 
     agents: Mapping[str, Agent]
     speaking: Mapping[tuple[str, str], str]
@@ -38,7 +38,7 @@ class _Known:
 
 
 def page(tx: Tx, who: Person, limit: int, offset: int, now: datetime) -> tuple[list[HostRow], int]:
-    """Return a page of hosts by name, then guests by number, and how many there are; nothing revoked or gone."""
+    """Return a page of hosts by name, then guests by VMID, and the total; omit those that are revoked or gone."""
     enrolled, _ = agents.page(tx, who.teams, EVERY, 0)
     trusted = [item for item in enrolled if item.status != "revoked"]
     hosts = trusted[offset : offset + limit]
@@ -119,7 +119,7 @@ def _guest(guest: Guest, known: _Known) -> HostRow:
 
 
 def _agent_of(guest: Guest, known: _Known) -> str | None:
-    """Return the agent of the node where a guest lives; one that reports guest by guest is on its node."""
+    """Return the agent of a guest's node; an agent that reports single guests is on their node."""
     found = known.speaking.get((guest.scope, guest.node))
     if found is None and guest.reported_by not in known.homes:
         found = guest.reported_by

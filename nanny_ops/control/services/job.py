@@ -44,10 +44,10 @@ class JobKind(OrderKind[OrderRequest, OrderResult, Order]):
         return error.message
 
     def on_start(self, tx: Tx, order: Operation, now: datetime) -> None:
-        """Add to the commit that starts a job for the first time."""
+        """Run in the transaction that starts a job for the first time."""
 
     def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:
-        """Add to the commit that completes, fails or cancels a job."""
+        """Run in the transaction that completes, fails or cancels a job."""
 
 
 @dataclass(frozen=True)

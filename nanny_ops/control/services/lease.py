@@ -1,8 +1,8 @@
 """Leases: one claim for each order, and one order at a time on each target.
 
-An agent makes up a claim, stores it and asks to start. The first claim gets the lease: a fencing token for a time that
+An agent generates a claim, stores it and asks to start. The first claim gets the lease: a fencing token for a time that
 the agent renews. No other claim ever gets it, so that an order never starts twice. A holder whose lease has expired may
-still report its result. The expiry is shown to people, and lets another claim learn that the outcome is unknown. The
+still report its result. The expiry is shown to users, and lets another claim learn that the outcome is unknown. The
 target stays reserved until the longest run is over.
 """
 
@@ -29,22 +29,22 @@ from nanny_ops.protocol.operation import ENDED, EXCLUSIVE, MOVES, Ack, AckAnswer
 log = structlog.get_logger()
 #: Seconds that a lease lasts; its holder renews it meanwhile.
 LEASE = 120
-#: Seconds after which an order that must wait for its target asks again, and for which it keeps its place in the row:
-#: longer than the two minutes between two questions of an agent that knows no leases.
+#: Seconds until an order that waits for its target retries, and for which it keeps its position in the queue: longer
+#: than the two minutes between the retries of an agent without leases.
 AGAIN, PLACE = 15, 150
-#: Seconds after which another claim asks again, at most.
+#: Maximum seconds until another claim retries.
 AGAIN_CLAIM = 60
-#: Where nobody has set other bounds.
+#: The default limits.
 USUAL = Bounds()
 #: How long after its longest run an operation's end may still be reported before it counts as expired.
 REPORT_GRACE = timedelta(hours=1)
-#: Lapsed leases noted in one sweep: bounds the writer's time.
+#: Maximum lapsed leases per sweep; bounds the writer's time.
 SWEEP = 200
-#: Of the events for operators; no agent can subscribe to it.
+#: Topic of the events for operators; agents cannot subscribe to it.
 TOPIC, LAPSED, HEARD, REMARKED = "leases", "lease_lapsed", "lease_renewed", "remark"
 NOBODY_KNOWS = (
     "The agent that began it fell silent, and another machine or a new start with its identity knows nothing of it; "
-    "it is not run again. A late result is still taken."
+    "it is not run again. A late result is still accepted."
 )
 
 
@@ -62,7 +62,7 @@ class Reply:
 
 
 def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: datetime, bounds: Bounds = USUAL) -> Reply:
-    """Note that an agent has an order, or let it begin; idempotent. To wait is a reply: the question is noted too."""
+    """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
     operation = operations.owned(tx, agent, operation_id)
     status = Status(operation.status)
     if status in store.UNBEGUN and operation.expires_at <= micros(now):
@@ -89,7 +89,7 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
 
 
 def adopt(tx: Tx, operation: Operation, claim: str, started_at: int, now: datetime) -> AckAnswer:
-    """Give the lease to an agent that has begun without asking, as its signed schedule allows; idempotent."""
+    """Give the lease to an agent that has started an order on its own, as its signed schedule allows; idempotent."""
     if operation.status in store.UNBEGUN:
         answer = _begin(tx, operation, claim, now)
     else:
@@ -101,7 +101,7 @@ def adopt(tx: Tx, operation: Operation, claim: str, started_at: int, now: dateti
 
 
 def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: datetime) -> AckAnswer:
-    """Extend the lease of a running operation and keep what is remarked; answer whether to go on. Raises Fenced."""
+    """Extend the lease of a running operation and store its remarks; return whether to continue. Raises Fenced."""
     operation = operations.owned(tx, agent, operation_id)
     if operation.status != Status.RUNNING or operation.claim is None:
         return _answer(operation)
@@ -114,7 +114,7 @@ def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: date
 
 
 def check(operation: Operation, lease: int, claim: str) -> None:
-    """Raise Fenced for a result by anybody but the holder of the lease, where there was one."""
+    """Raise Fenced if the operation has a lease and the result is not from its holder."""
     if operation.claim is not None and operation.claim != claim and operation.lease_token != lease:
         raise Fenced
 
@@ -132,7 +132,7 @@ def release(tx: Tx, operation: Operation, now: datetime) -> None:
 
 
 def sweep(tx: Tx, now: datetime) -> list[Operation]:
-    """Expire what nobody has finished in time, and let go of what reboots held: nothing of theirs runs on."""
+    """Expire overdue orders, and release the targets of expired reboots, which leave nothing running."""
     expired = operations.sweep(tx, now)
     for operation in expired:
         if operation.kind == "reboot":
@@ -141,7 +141,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 
 
 def note_silence(tx: Tx, now: datetime) -> list[Operation]:
-    """Note leases that have lapsed, each once and some at a time, for people to see; return their operations."""
+    """Mark a bounded number of lapsed leases, each once, so that users see them; return their operations."""
     found = store.lapsed(tx, micros(now), SWEEP)
     for operation in found:
         operations.change(tx, operation, silent_at=operation.lease_until)
@@ -151,9 +151,9 @@ def note_silence(tx: Tx, now: datetime) -> list[Operation]:
 
 
 def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer:
-    # From here on the expiry says by when the end must be reported: to expire a run would end it half way. Agents that
-    # give no claim are those that may not keep to the order's time.
-    # A reboot by such an agent reports no end: its time is over when it is over.
+    # From here on the expiry is the deadline for the result, since expiring a run would end it half way. Agents that
+    # send no claim may not observe the order's time limit. A reboot by such an agent reports no result, so it gets no
+    # extra time.
     is_reboot = operation.kind == "reboot" and not claim
     longest = timedelta(seconds=operation.request.get("timeout_seconds", 0))
     over = micros(now + longest + (timedelta(0) if is_reboot else REPORT_GRACE))
@@ -177,7 +177,7 @@ def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer
 
 
 def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
-    """Return that an order must wait for its parent; it takes no place in the row meanwhile."""
+    """Return a reply that an order must wait for its parent; it is not queued meanwhile."""
     if not (why := parent_order.why_wait(tx, operation, now)):
         return None
     operations.change(tx, operation, asked_at=0, reason=WAITS + why)
@@ -185,7 +185,7 @@ def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
 
 
 def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
-    """Return that an order must wait for its target, and store that it asked: the oldest that asks goes first."""
+    """Return a reply that an order must wait for its target, and queue it: the oldest goes first."""
     if operation.kind not in EXCLUSIVE:
         return None
     scope, at = store.scope_of(tx, operation.agent_id, operation.vmid), micros(now)
@@ -202,7 +202,7 @@ def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
 
 
 def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply | None:
-    """Return that an order must wait although its target is free: others run on its node, storage or cluster."""
+    """Return a reply to wait although the target is free: other orders run on its node, storage or cluster."""
     wait = capacity.wait(tx, operation, bounds, now, _asked_since(now))
     if wait is None:
         return None
@@ -227,7 +227,7 @@ def _ask_again(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply
 
 
 def _never_began(tx: Tx, operation: Operation, ack: Ack, now: datetime) -> None:
-    """Let go of the target when the holder, who never got its answer, asks to begin what has ended meanwhile."""
+    """Release the target if the holder missed its response and asks to start an order that has ended meanwhile."""
     if ack.state == "running" and ack.claim and ack.claim == operation.claim:
         release(tx, operation, now)
 

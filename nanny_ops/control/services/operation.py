@@ -20,20 +20,20 @@ from nanny_ops.protocol.operation import ENDED, MOVES, Outcome, Status
 from nanny_ops.protocol.realtime import Action
 
 log = structlog.get_logger()
-#: Operations expired in one sweep: bounds the writer's time.
+#: Maximum operations expired per sweep; bounds the writer's time.
 SWEEP = 200
 UNPROVED = (
-    "The agent acknowledged the reboot, and no report has shown in time that the target began anew; nobody knows "
-    "whether it did. A report of the next hour that shows it is still taken."
+    "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
+    "whether it did. A report of the next hour that shows it is still accepted."
 )
 UNHEARD = (
-    "The agent began the reboot and was not heard of again in time; nobody knows what became of it. A late result is "
-    "still taken."
+    "The agent began the reboot and did not report again in time; its outcome is unknown. A late result is "
+    "still accepted."
 )
 
 
 def create(tx: Tx, operation: Operation, record: dict[str, Any] | None = None) -> Operation:
-    """Store a new operation and send it to its agent; ``record`` is its ``record_of``, if that was made ahead."""
+    """Store a new operation and send it to its agent; ``record`` is its ``record_of``, if precomputed."""
     store.add(tx, operation)
     emit_status(tx, operation)
     agent_query.note_order(operation.agent_id)
@@ -43,7 +43,7 @@ def create(tx: Tx, operation: Operation, record: dict[str, Any] | None = None) -
 
 
 def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any) -> Operation:
-    """Change the state of an operation and send it to its agent. Raises Conflict where the state cannot follow."""
+    """Change the state of an operation and send it to its agent. Raises Conflict for an invalid transition."""
     if to not in MOVES[Status(operation.status)]:
         raise Conflict(f"The operation is {operation.status}; it cannot become {to}.", status=operation.status)
     changed = {**values, "status": to.value, "updated_at": micros(now)}
@@ -89,7 +89,7 @@ def _shown(operation: Operation) -> tuple[Any, ...]:
 
 
 def emit_status(tx: Tx, operation: Operation) -> None:
-    """Log the status of an order and the reason, for everybody who follows it; its instant is that of the status."""
+    """Emit an order's status and reason to its followers, with the timestamp of that status."""
     status = Status(operation.status)
     began = {
         Status.PENDING: operation.created_at,
@@ -103,7 +103,7 @@ def emit_status(tx: Tx, operation: Operation) -> None:
 
 
 def announce(tx: Tx, operation: Operation, action: Action, at: int, record: dict[str, Any] | None = None) -> None:
-    """Log an event that carries the operation's present record; an agent is not sent an order that it placed itself."""
+    """Log an event that carries the operation's current record; an agent is not sent an order that it placed itself."""
     if not operation.agent_id or is_own(operation):
         return
     payload = {"action": action, "record": record or record_of(operation)}
@@ -114,7 +114,7 @@ def announce(tx: Tx, operation: Operation, action: Action, at: int, record: dict
 
 
 def open_for(tx: Tx, agent: HostAgent) -> list[dict[str, Any]]:
-    """Return what an agent still has to do, oldest first, as topic and record."""
+    """Return an agent's open orders, oldest first, as topic and record."""
     return [
         {"topic": channel_of(item), "record": record_of(item)}
         for item in store.open_of(tx, agent.id)
@@ -123,7 +123,7 @@ def open_for(tx: Tx, agent: HostAgent) -> list[dict[str, Any]]:
 
 
 def is_own(operation: Operation) -> bool:
-    """Return whether the agent made this operation itself and so works on it already: sent back, it would run twice."""
+    """Return whether the agent created this operation and is already running it; sending it back would run it twice."""
     return operation.created_by == operation.agent_id
 
 
@@ -155,7 +155,7 @@ def count_end(counts: ProcessMetrics, operation: Operation) -> None:
 
 
 def cancel(tx: Tx, operation: Operation, reason: str, now: datetime) -> Operation:
-    """End an operation before its time: a state first, a message to the agent second. Raises Conflict when ended."""
+    """Cancel an operation: store the state first, then notify the agent. Raises Conflict if it has ended."""
     if operation.status == Status.CANCELLED:
         return operation
     cancelled = move(tx, operation, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
@@ -169,14 +169,16 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 
 
 def expire(tx: Tx, operation: Operation, now: datetime) -> Operation:
-    """End an operation whose time has passed, with what did not happen in time as the reason."""
+    """End an overdue operation; the reason names the step that did not happen in time."""
     if operation.kind == "reboot" and operation.status == Status.RUNNING:
         reason = UNHEARD if operation.claim else UNPROVED
         return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=reason)
     reason = {
         Status.PENDING: "The agent did not fetch it in time.",
         Status.DELIVERED: "The agent did not begin it in time.",
-    }.get(Status(operation.status), "The agent did not report its end in time; a late result is still taken.")
-    if operation.kind == "patch" and operation.started_at is not None:  # a last line without an end, such as a question
+    }.get(Status(operation.status), "The agent did not report its end in time; a late result is still accepted.")
+    if (
+        operation.kind == "patch" and operation.started_at is not None
+    ):  # a last line without a newline, such as a prompt
         events.emit_rest_of_outputs(tx, operation, micros(now))
     return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.EXPIRED.value, reason=reason)

@@ -1,4 +1,4 @@
-"""Orders of every kind: place, get, cancel, and take the result. What differs by kind is in its ``OrderKind``."""
+"""Orders of every kind: place, get, cancel, and store the result. What differs by kind is in its ``OrderKind``."""
 
 import uuid
 from dataclasses import replace
@@ -39,7 +39,7 @@ def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: da
 
 
 def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> Operation:
-    """Return the order that a request comes to, not yet stored. Raises as :func:`place` does."""
+    """Return the order for a request, not yet stored. Raises as :func:`place` does."""
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
     handler = order_kind.find(kind)
@@ -122,8 +122,8 @@ def end(
 ) -> tuple[Operation, bool]:
     """End an order with the result that its agent reports; return it, and whether the result is new.
 
-    The first result stands; a late one still ends an expired or cancelled order. Raises NotFound, Forbidden,
-    ValidationFailed, and Fenced when another holds the lease.
+    The first result is kept; a late one still ends an expired or cancelled order. Raises NotFound, Forbidden,
+    ValidationFailed, and Fenced if another claim holds the lease.
     """
     operation = get_own(tx, agent, order_id, kind)
     handler = order_kind.find(operation.kind)

@@ -1,4 +1,4 @@
-"""Orders with the names that people know their targets and authors by."""
+"""Orders with the display names of their targets and authors."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -30,13 +30,13 @@ Request = TypeVar("Request")
 Result = TypeVar("Result")
 Response = TypeVar("Response")
 Verb = Literal["create", "cancel", "end"]
-#: Values that JSON has as well.
+#: Types that JSON also has.
 PLAIN = frozenset({str, int, float, bool, type(None)})
 
 
 @dataclass(frozen=True, kw_only=True)
 class Draft:
-    """What a request comes to: the target, what its handler on the agent needs to know, and the script, if any."""
+    """A validated request: the target, the spec for the agent's handler, and the script, if any."""
 
     target: str
     spec: dict[str, Any]
@@ -48,19 +48,19 @@ class OrderKind(Generic[Request, Result, Response]):
     """One kind of order. By the defaults its agent runs a script on a host or in a guest."""
 
     name: AnyKind
-    #: What people call such an order in messages, as in "There is no reboot 'x'."
+    #: The name of such an order in messages, as in "There is no reboot 'x'."
     noun: str
-    #: What people send, what agents report, and what people see.
+    #: The record types of requests, results and responses.
     request: type[Request] = cast("type[Request]", OrderRequest)
     result: type[Result] = cast("type[Result]", OrderResult)
     response: type[Response] = cast("type[Response]", Order)
-    #: What ids begin with, if not with the name.
+    #: The prefix of ids, if it is not the name.
     id_prefix = ""
     #: The channel on which agents are sent such orders.
     channel: str = ORDERS
     #: How long an order waits for its agent, unless the request says otherwise.
     lifetime = timedelta(days=1)
-    #: Why an order that runs cannot be cancelled; empty where it can.
+    #: Why a running order cannot be cancelled; empty if it can.
     uncancellable = ""
     #: Whether ``POST /api/orders`` places such orders.
     placeable = True
@@ -88,12 +88,12 @@ class OrderKind(Generic[Request, Result, Response]):
         return f"{self.name}.{verb}", detail
 
     def apply_settings(self, request: Request, settings: Settings) -> Request:
-        """Return a request with the control plane's settings where it leaves a choice."""
+        """Return a request with unset fields filled in from the control plane's settings."""
         del settings
         return request
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: Request, now: datetime) -> Draft:
-        """Return what a request comes to. Raises Conflict, NotFound, ValidationFailed.
+        """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed.
 
         By default the request is an OrderRequest, whose script runs on the target.
         """
@@ -128,7 +128,7 @@ class OrderKind(Generic[Request, Result, Response]):
         )
 
     def to_response(self, operation: Operation) -> Response:
-        """Return an order as people see it."""
+        """Return an order as the API shows it."""
         return cast("Response", to_order(operation))
 
     def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[Response]:
@@ -137,20 +137,20 @@ class OrderKind(Generic[Request, Result, Response]):
         return [self.to_response(operation) for operation in found]
 
     def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> Response:
-        """Return an order with everything that is known of it."""
+        """Return an order with all its details."""
         del tx, now
         return self.to_response(operation)
 
     def read_result(self, result: Result, *, good: bool) -> dict[str, Any]:
-        """Return what is kept of a result; ``good`` says whether it is a success. Raises ValidationFailed."""
+        """Return the fields of a result to store; ``good`` says whether it is a success. Raises ValidationFailed."""
         del good
         return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
 
     def on_end(self, tx: Tx, operation: Operation, result: Result, now: datetime) -> None:
-        """Note what else follows from the first result of an order."""
+        """Apply the side effects of an order's first result."""
 
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
-        """Take one step of a parent order; return when the next one is due, unless a child ends before."""
+        """Advance a parent order by one step; return when the next one is due, unless a child ends before."""
         del tx, operation, now
         return None
 
@@ -160,18 +160,18 @@ class OrderKind(Generic[Request, Result, Response]):
         return ""
 
 
-#: How the reason of an order begins that is ready to start and must wait.
+#: Prefix of the reason of an order that is ready to start but must wait.
 WAITS = "It waits: "
 #: Fields of every result, kept in columns of their own.
 COMMON = frozenset({"outcome", "reason", "lease", "claim"})
-#: Fields of a request that say for whom an order is, and until when.
+#: Fields of a request that give the order's agent and expiry.
 ADDRESSED = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
 NAMES: tuple[AnyKind, ...] = get_args(AnyKind)
 
 
 @cache
 def find(name: str) -> OrderKind[Any, Any, Any]:
-    """Return a kind by its name, which is also its module's; loaded late, since kinds build on what uses this."""
+    """Return a kind by its name, which is also its module's; imported lazily to avoid an import cycle."""
     if name not in NAMES:
         raise KeyError(name)
     kind: OrderKind[Any, Any, Any] = import_module(f"nanny_ops.control.services.{name}").KIND
@@ -190,7 +190,7 @@ def record_of(operation: Operation) -> dict[str, Any]:
 
 
 def to_order(operation: Operation) -> Order:
-    """Return an order of any kind as people see it."""
+    """Return an order of any kind as the API shows it."""
     return Order(
         id=operation.id,
         kind=operation.kind,
@@ -216,7 +216,7 @@ def to_order(operation: Operation) -> Order:
 
 
 def waiting_for(operation: Operation) -> str:
-    """Return what an order waits for that has not started; empty for others."""
+    """Return what an order that has not started is waiting for; empty for other orders."""
     if operation.status not in {Status.PENDING, Status.DELIVERED}:
         return ""
     if not operation.agent_id:

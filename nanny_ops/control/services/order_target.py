@@ -15,7 +15,7 @@ KINDS = {"lxc": "a container", "qemu": "a virtual machine"}
 
 @dataclass(frozen=True)
 class Target:
-    """``name`` is ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``; ``guest`` is None where nobody has reported it yet."""
+    """``name`` is ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``; ``guest`` is None if it has not been reported yet."""
 
     name: str = HOST
     vmid: int | None = None
@@ -25,7 +25,7 @@ class Target:
 def find(tx: Tx, agent: Agent, vmid: str | int, lxc_id: str = "") -> Target:
     """Return the target that an order names.
 
-    A guest that nobody has reported yet is taken to be a container, unless the order says that it is a virtual machine;
+    A guest that has not been reported yet is assumed to be a container, unless the order names a virtual machine;
     the agent refuses the order if there is no such guest. Raises Conflict for a guest that is gone or a template,
     ValidationFailed for one of another kind.
     """

@@ -141,7 +141,7 @@ async def _client(host: str, network: Network) -> AsyncIterator[httpx.AsyncClien
 async def _send(
     client: httpx.AsyncClient, url: httpx.URL, network: Network, headers: Mapping[str, str], body: bytes | None
 ) -> httpx.Response:
-    """Connect to the addresses that were checked: a second look-up of the name could give others."""
+    """Connect to the addresses that were checked: a second lookup of the name could give others."""
     name = url.raw_host.decode()
     addresses = await network.resolve(name)
     for address in addresses:

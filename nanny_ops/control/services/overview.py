@@ -1,4 +1,4 @@
-"""What needs attention in a fleet, apart from the updates of guests, and what was done lately."""
+"""What needs attention in a fleet, apart from the updates of guests, and recent activity."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -21,7 +21,7 @@ from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
 
-#: How long a failure needs attention: that of Friday night is still there on Monday.
+#: How long a failure needs attention: one from Friday night is still shown on Monday.
 FAILURES_FOR = timedelta(days=3)
 #: Examples of each kind.
 SHOWN = 5

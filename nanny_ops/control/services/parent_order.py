@@ -13,12 +13,12 @@ from nanny_ops.protocol.operation import OPEN
 
 
 def lock(tx: Tx, team_id: str) -> None:
-    """Keep other control planes from deciding for a team's parent orders, which share services and clusters."""
+    """Lock a team's parent orders, which share services and clusters, against other control planes."""
     locks.lock_target(tx, team_id, "parent orders")
 
 
 def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> Operation | None:
-    """Take one step of a parent order; return the order if that ended it."""
+    """Advance a parent order by one step; return the order if that ended it."""
     lock(tx, team_id)
     wakeup.clear(tx, order_id)
     parent = store.get(tx, order_id, None, [team_id])
@@ -32,7 +32,7 @@ def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> Operation | N
 
 
 def advance_due(tx: Tx, now: datetime) -> int:
-    """Take one step of each order that is due, in the caller's transaction; return their number."""
+    """Advance each due order by one step, in the caller's transaction; return their number."""
     due = wakeup.due(tx, micros(now))
     for order_id, team_id in due.items():
         advance(tx, order_id, team_id, now)
@@ -46,7 +46,7 @@ def postpone(tx: Tx, order_id: str, team_id: str, until: datetime) -> None:
 
 
 def wake_parent(tx: Tx, child: Operation, now: datetime) -> None:
-    """Have the parent of an order advanced, if it has one."""
+    """Schedule a step of an order's parent, if it has one."""
     if parent_id := _parent_id(child):
         wakeup.add_by_id(tx, parent_id, child.team_id, micros(now))
 

@@ -1,4 +1,4 @@
-"""Patch orders: whether one may be placed, and how it is shown."""
+"""Patch orders: validation and responses."""
 
 import shlex
 from collections.abc import Sequence
@@ -52,7 +52,7 @@ from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.realtime import PATCH_OPERATIONS
 
-#: What is kept of every order; its options are kept beside them.
+#: Fields that are stored for every order, beside its options.
 KEPT = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
 
 
@@ -66,11 +66,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     lifetime = timedelta(seconds=DEFAULT_EXPIRY)
 
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
-        """Return a request with how many snapshots are kept, and for how long, where it does not say."""
+        """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
         return options.settled(request, settings.snapshot_keep, settings.snapshot_max_age_hours)
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
-        """Return what a request comes to. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
+        """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
         check_words(request)
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         options.check(tx, request, target.name, agent.team_id)
@@ -115,11 +115,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         )
 
     def to_response(self, operation: Operation) -> PatchOperation:
-        """Return a patch as people see it, without its packages."""
+        """Return a patch as the API shows it, without its packages."""
         return to_response(operation)
 
     def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[PatchOperation]:
-        """Return patches as lists show them: those that wait with the packages they would leave if they started now."""
+        """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
         return [to_response(item) for item in hold.current(tx, found, now)]
 
     def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> PatchOperation:
@@ -138,7 +138,7 @@ KIND = PatchKind()
 def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operation:
     """Release the target of an ended order whose agent has not reported the end of its script. Idempotent.
 
-    Raises NotFound, Forbidden, and Conflict while it is open: what may still begin or run is cancelled first.
+    Raises NotFound, Forbidden, and Conflict while it is open: an open order must be cancelled first.
     """
     operation = order.get(tx, person, operation_id, KIND.name)
     person.require(operation.team_id, "operator", "patch")
@@ -155,7 +155,7 @@ def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operati
 
 
 def readable(tx: Tx, person: Person, operation_id: str) -> Operation:
-    """Return an operation whose output the person may read: operators, and who ordered it. Raises also Forbidden."""
+    """Return an operation whose output the person may read: as an operator or its author. Also raises Forbidden."""
     operation = order.get(tx, person, operation_id, KIND.name)
     if operation.created_by != person.id:
         person.require(operation.team_id, "operator", "read")
@@ -163,7 +163,7 @@ def readable(tx: Tx, person: Person, operation_id: str) -> Operation:
 
 
 def to_response(operation: Operation, packages: list[PackageChange] | None = None) -> PatchOperation:
-    """Return an operation as people see it."""
+    """Return an operation as the API shows it."""
     spec, result = operation.request, operation.result or {}
     return PatchOperation(
         id=operation.id,
@@ -218,7 +218,7 @@ def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
 
 
 def check_words(request: PatchTerms) -> None:
-    """Raise ValidationFailed for names and arguments that cannot be handed to a script."""
+    """Raise ValidationFailed for names and arguments that cannot be passed to a script."""
     for field, names in (("exclude", request.exclude), ("only", request.only)):
         for name in names:
             if not is_package(name):

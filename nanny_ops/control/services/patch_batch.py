@@ -1,4 +1,4 @@
-"""Many patch orders at once: placed together or not at all, each then an order like any other."""
+"""Batches of patch orders: placed atomically; each is then an ordinary order."""
 
 import uuid
 from collections import Counter
@@ -25,32 +25,32 @@ from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
 
-#: Orders of one batch: they are written in one transaction, and others wait for it.
+#: Maximum orders per batch: they are written in one transaction, which blocks other writes.
 MOST = 1000
-#: Orders that one transaction cancels: others write in between.
+#: Orders cancelled per transaction, so that other writes can run in between.
 CANCELLED_AT_ONCE = 100
-#: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty text.
+#: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty string.
 Picked = Mapping[tuple[str, str], str]
 
 
 @dataclass(frozen=True)
 class Plan:
-    """What a request comes to: orders that are not yet written, or the batch that the same request made before."""
+    """A planned batch: orders that are not yet stored, or the batch that the same request created before."""
 
     batch: Batch
     orders: Sequence[tuple[Candidate, Operation]] = ()
-    #: What agents are sent for each order, made before the writer is taken.
+    #: The record to send for each order, built before the write transaction.
     records: Sequence[dict[str, Any]] = ()
     dry: bool = False
     repeated: bool = False
 
 
 def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime, picked: Picked | None = None) -> Plan:
-    """Find all targets that fit, and draft an order for each; nothing is written, so that nobody waits for it.
+    """Find all matching targets and draft an order for each; this only reads, so it blocks no writes.
 
     The same ``key`` with the same request gives the same batch for a day. Raises Forbidden, NotFound, Conflict,
     ValidationFailed: for an order that is invalid for any target. If it is invalid for one target, that
-    target is left out with the reason.
+    target is skipped with the reason.
     """
     team_id = _team(person, request)
     idempotency = request_key.read(person, key, request)
@@ -67,7 +67,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     )
     if len(chosen.targets) > MOST:
         raise ValidationFailed(
-            f"select: {len(chosen.targets)} targets fit, and a batch may have {MOST}; narrow it down.", field="select"
+            f"select: {len(chosen.targets)} targets match, and a batch may have {MOST}; narrow it down.", field="select"
         )
     batch_id = f"batch-{uuid.uuid4()}"
     selection.read_ahead(tx, team_id, chosen.targets)
@@ -90,7 +90,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
 def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
     """Write a planned batch and notify its agents; return it, or the one that the same request has made meanwhile.
 
-    Raises Conflict where an agent was revoked or went to another team since.
+    Raises Conflict if an agent was revoked or moved to another team since.
     """
     batch, orders = planned.batch, [item for _, item in planned.orders]
     if batch.request_key:
@@ -121,9 +121,9 @@ def visible(tx: Tx, person: Person, key: str) -> Batch:
 
 
 def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -> tuple[list[Operation], bool]:
-    """Cancel orders of a batch that have not ended, some at once; return them, and whether there may be more.
+    """Cancel a bounded number of a batch's open orders; return them, and whether there may be more.
 
-    ``before`` is how many the calls before this one have cancelled. Idempotent. Raises NotFound, Forbidden.
+    ``before`` is the number that earlier calls have cancelled. Idempotent. Raises NotFound, Forbidden.
     """
     batch = visible(tx, person, key)
     person.require(batch.team_id, "operator", "patch")
@@ -142,7 +142,7 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
 
 
 def detail(tx: Tx, batch: Batch) -> PatchBatch:
-    """Return a batch as people see it, with each of its targets."""
+    """Return a batch as the API shows it, with each of its targets."""
     orders = store.orders(tx, batch.id)
     counted = [(item.status, item.outcome, 1) for item in orders]
     waiting = sorted({item.reason for item in orders if Status(item.status) in OPEN and item.asked_at and item.reason})
@@ -162,7 +162,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int, id_prefix: str = "") -
 
 
 def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) -> PatchBatch:
-    """Return a batch as lists show it; ``counted`` is how many orders have which status and outcome."""
+    """Return a batch as lists show it; ``counted`` has the number of orders by status and outcome."""
     summary: Counter[str] = Counter()
     for status, outcome, number in counted:
         summary[status if Status(status) in OPEN else outcome or status] += number
@@ -213,7 +213,7 @@ def _orders(
 
 
 def preview(planned: Plan) -> PatchBatch:
-    """Return a planned batch as people see it before anything is placed."""
+    """Return the preview of a planned batch."""
     batch = planned.batch
     targets = [replace(_target(order), operation_id="", status="") for _, order in planned.orders]
     skipped = [Skipped(**item) for item in batch.skipped]
@@ -251,5 +251,5 @@ def _restore(request: dict[str, Any]) -> dict[str, Any]:
 
 
 def _team(person: Person, request: BatchRequest) -> str:
-    """Return the team whose targets are meant. Raises Forbidden, NotFound, ValidationFailed."""
+    """Return the team to select targets from. Raises Forbidden, NotFound, ValidationFailed."""
     return person.team_for("operator", "patch", request.team_id)

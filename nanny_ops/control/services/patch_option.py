@@ -1,4 +1,4 @@
-"""The options of a patch order: whether they make sense, whether its agent can keep to them, and how they are kept."""
+"""The options of a patch order: validation, required agent features, and storage."""
 
 import re
 import shlex
@@ -32,15 +32,15 @@ ONE_ARGUMENT = (
 )
 T = TypeVar("T", bound=PatchOptions)
 PLAIN = asdict(PatchOptions())
-#: A name that systemd takes for a unit, and one that Proxmox VE takes for a storage.
+#: Valid names of a systemd unit and of a Proxmox VE storage.
 UNIT = re.compile(r"[A-Za-z0-9:_.@\\-]+")
 STORAGE = re.compile(r"[A-Za-z][A-Za-z0-9._-]*")
-#: What each kind of probe cannot do without.
+#: The required field of each kind of probe.
 NEEDS = {"unit": ("unit",), "tcp": ("port",), "http": ("url", "port"), "command": ("argv",), "load": ("most",)}
 
 
 def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
-    """Raise ValidationFailed for options that mean nothing, NotFound for a hook's script that is not there."""
+    """Raise ValidationFailed for invalid options, and NotFound if a hook's script does not exist."""
     if target == "host" and options.protect not in {"none", "prefer-snapshot"}:
         raise ValidationFailed(
             "protect: a host has no snapshot or backup of its own; use none or prefer-snapshot.", field="protect"
@@ -58,7 +58,7 @@ def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
 
 
 def needed(options: PatchOptions, target: str) -> dict[str, str]:
-    """Return the features that an order needs of its agent, each with what in the order needs it."""
+    """Return the agent features that an order needs, each with the option that needs it."""
     requested = {
         SCRIPT_OPTIONS: bool(option_argv(options)),
         PROTECTION: options.protect != "none",
@@ -73,7 +73,7 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
 
 def demand(agent: Agent, options: PatchOptions, target: str) -> None:
     """Raise Conflict unless the agent supports everything that an order needs."""
-    # An agent of the older dialect takes whatever fits into its one argument.
+    # An agent of the older dialect accepts whatever fits into its one argument.
     able = {SCRIPT_OPTIONS} if agent.dialect == NANNYAGENT else set(agent.features)
     missing = {name: what for name, what in needed(options, target).items() if name not in able}
     if missing:
@@ -101,16 +101,16 @@ def script_words(spec: Mapping[str, Any]) -> list[str]:
 
 
 def demand_one_argument(spec: Mapping[str, Any]) -> None:
-    """Raise ValidationFailed for an order that needs more than the one argument that older agents hand to a script.
+    """Raise ValidationFailed for an order that needs more than the one argument that older agents pass to a script.
 
-    They would leave out an exclusion, and upgrade too much.
+    They would drop an exclusion, and upgrade too much.
     """
     if len(script_words(spec)) > 1:
         raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")
 
 
 def settled(options: T, keep: int, hours: int) -> T:
-    """Return options that say how many snapshots stay, and for how long: these, unless the order says otherwise."""
+    """Return options with these defaults for the number and age of snapshots to keep."""
     if not options.protect.endswith("snapshot"):
         return options
     requested, most = options.snapshot_keep, options.snapshot_max_age_hours
@@ -119,7 +119,7 @@ def settled(options: T, keep: int, hours: int) -> T:
 
 
 def kept(options: PatchOptions) -> dict[str, Any]:
-    """Return what is kept of options: those that are not as by default."""
+    """Return the options to store: those that differ from their defaults."""
     kept = {name: value for name, value in _plain(options).items() if value != PLAIN[name]}
     for hook in kept.get("hooks", ()):
         hook["script_url"] = f"/api/patches/{hook['script_id']}/script"
@@ -135,18 +135,18 @@ def restored(spec: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def holds(spec: Mapping[str, Any]) -> list[Hold]:
-    """Return the kept holds."""
+    """Return the stored holds."""
     return [Hold(**item) for item in spec.get("holds", ())]
 
 
 def excluded(spec: Mapping[str, Any]) -> list[str]:
-    """Return the packages that an order leaves as they are: those a person named, then those that are held."""
+    """Return the packages that an order excludes: those that a user named, then those that are held."""
     named: list[str] = spec.get("exclude", [])
     return [*named, *(item["name"] for item in spec.get("holds", ()) if item["name"] not in named)]
 
 
 def _differs(options: PatchOptions) -> bool:
-    """Return whether other snapshots are to stay than those that every agent keeps."""
+    """Return whether the snapshot retention differs from the default that every agent applies."""
     requested = (options.snapshot_keep, options.snapshot_max_age_hours)
     return options.protect.endswith("snapshot") and any(
         item not in (None, usual) for item, usual in zip(requested, (SNAPSHOT_KEEP, SNAPSHOT_HOURS), strict=True)

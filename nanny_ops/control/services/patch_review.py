@@ -74,16 +74,16 @@ def as_shown(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
     idle = {order.id for order in completed if not (order.result or {}).get("package_count")}
     if len(idle) == len(completed):
         raise Conflict("The dry run shows nothing to install.")
-    # A target whose dry run failed stays in, so that it is listed as left out.
+    # A target whose dry run failed is kept, so that it is listed as skipped.
     picked = {upkeep.place(tx, order): order.id for order in orders if order.id not in idle}
     defaults = {name: getattr(DRY_RUN, name) for name in preview.TAKEN}
     return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
 
 
 def left(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:
-    """Count the targets by name, keyword and reason of a package that was left.
+    """Count the targets by name, keyword and reason of each skipped package.
 
-    A patch as shown looks only at the packages that were shown, so what its dry run has left counts too.
+    A patch with ``as_shown`` handles only the packages that were shown, so those that its dry run skipped count too.
     """
     pairs = [(order.request.get("as_shown", ""), order.id) for order in orders if order.result is not None]
     reports = store.left(tx, {key for pair in pairs for key in pair})
@@ -99,6 +99,6 @@ def _terms(batch: Batch, wanted: PatchTerms) -> PatchTerms:
 
 
 def _proposal(batch: Batch, terms: PatchTerms, picked: Picked) -> Proposal:
-    # The dry run itself has changed what is known of updates.
+    # The dry run itself has changed the known pending updates.
     select = replace(batches.to_response(batch, []).select, updates="")
     return Proposal(BatchRequest(order=terms, select=select, all=True, team_id=batch.team_id), picked)

@@ -1,9 +1,10 @@
-"""Ansible's inventory of a team's fleet: what runs, where it is reached, and no more.
+"""The Ansible inventory of a team's fleet: running machines and their addresses, nothing else.
 
-A host that must not be contacted, such as a machine of a lab, has the reason instead of an address, and no run gets it.
+A host that must not be contacted, such as a lab machine, has the reason instead of an address and is excluded from
+every run.
 
-Names and addresses come from agents, and Ansible evaluates templates in an inventory where the control plane runs: what
-is not plainly a name or an address is left out.
+Names and addresses come from agents, and Ansible evaluates templates in an inventory on the control plane, so anything
+that is not a plain name or address is omitted.
 """
 
 import re
@@ -18,12 +19,12 @@ from nanny_ops.control.store import proxmox as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import ValidationFailed
 
-#: Agents and guests of one inventory.
+#: Maximum number of agents and guests in one inventory.
 MOST = 100_000
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}")
 _FOREIGN = re.compile(r"[^A-Za-z0-9_]")
-#: Names that mean something else to Ansible or to a play. A host of that name would get what is delegated to the
-#: control plane, with the run's token, or be in a group that it does not belong to.
+#: Names that are reserved in Ansible or in a play. A host of that name would receive tasks delegated to the control
+#: plane, with the run's token, or be in a group that it does not belong to.
 RESERVED = frozenset({"localhost", "127.0.0.1", "all", "ungrouped", "agents", "guests", "lxc", "new", "qemu"})
 #: The variable with the reason why a host must not be contacted; it has no ``ansible_host``.
 UNREACHABLE = "nanny_unreachable_reason"
@@ -38,16 +39,16 @@ class Inventory:
     groups: dict[str, set[str]] = field(default_factory=dict)
 
     def add(self, name: str, other: str, about: dict[str, Any], groups: Iterable[str]) -> None:
-        """Add a host under its name, or under ``other`` where the name is taken or means something else."""
+        """Add a host under its name, or under ``other`` if the name is taken or reserved."""
         key = other if name in self.hosts or _is_reserved(name) else name
         self.hosts[key] = about
         for group in groups:
             self.groups.setdefault(group, set()).add(key)
 
     def welcome(self, new: Mapping[str, str]) -> "Inventory":
-        """Add hosts that the fleet does not know, by name and address. Raises ValidationFailed.
+        """Add hosts that are not in the fleet, by name and address. Raises ValidationFailed.
 
-        One that it has come to know since, such as by an earlier run of the same, is taken as it is.
+        A host that has joined the fleet since, such as by an earlier run of the same playbook, is used as it is.
         """
         for name, address in new.items():
             where = reachable(address)
@@ -62,7 +63,7 @@ class Inventory:
         return self
 
     def only(self, terms: Collection[str]) -> dict[str, Any]:
-        """Return what Ansible reads, with no more than the hosts and groups named. Raises ValidationFailed."""
+        """Return the inventory in Ansible's format, limited to the named hosts and groups. Raises ValidationFailed."""
         wanted = self._wanted(terms) - self.excluded(terms).keys()
         hosts = {name: about for name, about in sorted(self.hosts.items()) if name in wanted}
         children: dict[str, Any] = {
@@ -111,7 +112,7 @@ def build(tx: Tx, team_id: str) -> Inventory:
 
 
 def _at(found: Reach) -> dict[str, Any]:
-    """Return the variable that says where a host is reached or why it is not; none where no address is known."""
+    """Return the variable with a host's address, or with the reason not to contact it; none if no address is known."""
     if found.reason:
         return {UNREACHABLE: found.reason}
     return {"ansible_host": found.address} if found.address else {}
@@ -122,7 +123,7 @@ def _is_reserved(name: str) -> bool:
 
 
 def _labels(kind: str, name: str | None) -> list[str]:
-    """Return the group of a thing's name; a group's name is letters, digits and underscores."""
+    """Return the group for a name; group names consist of letters, digits and underscores."""
     return [f"{kind}_{_FOREIGN.sub('_', name)}"] if name else []
 
 

@@ -1,4 +1,4 @@
-"""Playbook runs: what is checked before such an order is placed, and what its runner reports."""
+"""Playbook runs: validation of new runs, and storage of what the runner reports."""
 
 import hashlib
 import json
@@ -36,19 +36,19 @@ from nanny_ops.protocol.token import Scope
 
 #: The type of a run's own events; the fleet's stream has only its beginning and its end.
 EVENT = "playbook"
-#: Runs that may wait.
+#: Maximum number of pending runs.
 MOST_WAITING = 100
 #: A line of sshd(8)'s known_hosts: names or a hash of one, the kind of the key, the key.
 HOST_KEY = re.compile(r"[A-Za-z0-9.,:\[\]|+/=*_-]{1,1024} [a-z0-9@.-]{1,64} [A-Za-z0-9+/]{16,2800}={0,2}")
-#: Seconds between two notes that a run is followed.
+#: Seconds between two updates that mark a run as still followed.
 FOLLOWED_EVERY = 30
-#: How long after its time a run that nobody follows counts as lost.
+#: How long after its time limit a run that no control plane follows counts as lost.
 DESERTED = timedelta(minutes=15)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Spec:
-    """The spec of a run. ``digest`` covers the playbook's files, ``fingerprint`` all that makes two runs alike."""
+    """The spec of a run. ``digest`` covers the playbook's files, ``fingerprint`` all inputs of the run."""
 
     playbook: str
     origin: Origin
@@ -83,7 +83,7 @@ class Progress:
 
 
 def spec_of(run: Operation) -> Spec:
-    """Return what was ordered."""
+    """Return the spec of a run."""
     return Spec(**run.request)
 
 
@@ -93,12 +93,12 @@ def progress_of(run: Operation) -> Progress:
 
 
 def team_of(person: Person, request: PlaybookRunRequest) -> str:
-    """Return the team whose hosts are meant. Raises Forbidden, NotFound, ValidationFailed."""
+    """Return the team whose hosts the run targets. Raises Forbidden, NotFound, ValidationFailed."""
     return person.team_for("admin", named=request.team_id)
 
 
 def aim(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
-    """Make sure that a limit names what is there; apart from the order, since a large fleet takes a while to read.
+    """Check that a limit names existing hosts; separate from placing the order, since a large fleet is slow to read.
 
     Raises Forbidden, NotFound, ValidationFailed.
     """
@@ -109,7 +109,7 @@ def aim(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
 
 
 def scope(tx: Tx, person: Person, request: PlaybookRunRequest) -> PlaybookScope:
-    """Return which hosts a run would mean. Raises Forbidden, NotFound, ValidationFailed."""
+    """Return the hosts that a run would target. Raises Forbidden, NotFound, ValidationFailed."""
     found = playbook_inventory.build(tx, team_of(person, request)).welcome(_addresses(request))
     meant = found.only(request.limit)["all"]["hosts"]
     return PlaybookScope(hosts=list(meant), excluded=found.excluded(request.limit))
@@ -128,7 +128,7 @@ def place(
         return earlier, False
     argument.check(entry.playbook.options, request.vars, entry.playbook.required_one_of)
     if store.count_pending(tx, home) >= MOST_WAITING:
-        raise Conflict(f"{MOST_WAITING} runs wait already; cancel some, or wait.")
+        raise Conflict(f"{MOST_WAITING} runs are already queued; cancel some, or wait.")
     spec = _draft(tx, team_id, request, entry, digest, now - timedelta(hours=terms.playbook_check_hours))
     run = Operation(
         id=f"run-{uuid.uuid4()}",
@@ -170,7 +170,7 @@ def exclude(tx: Tx, run_id: str, excluded: dict[str, str], now: datetime) -> Non
 
 
 def readable(tx: Tx, person: Person, run_id: str) -> Operation:
-    """Return a run whose output the person may read: operators, and who ordered it. Raises NotFound, Forbidden."""
+    """Return a run whose output the person may read: as an operator or its author. Raises NotFound, Forbidden."""
     run = order.get(tx, person, run_id, "playbook")
     if run.created_by != person.id:
         person.require(run.team_id, "operator", "read")
@@ -221,9 +221,9 @@ def end(tx: Tx, run_id: str, ending: Ending, now: datetime) -> Operation | None:
 
 
 def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
-    """End and return the runs of other homes whose time is long over and that nobody follows any more."""
+    """End and return long overdue runs of other homes that no control plane follows any more."""
     before = micros(now - DESERTED)
-    reason = "The control plane that carried it out has not been heard of since; see there what it came to."
+    reason = "The control plane that executed it has stopped reporting; look there for its result."
     ended = [
         end(tx, run.id, Ending(outcome=RunOutcome.UNKNOWN, reason=reason), now)
         for run in store.unattended(tx, before)
@@ -233,7 +233,7 @@ def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
 
 
 def forget(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
-    """Drop the runs of a home that are too old or too many; return which, so that their folders can follow."""
+    """Delete the runs of a home that are too old or too many; return their ids, to delete their folders."""
     before = micros(now - timedelta(days=terms.playbook_keep_days))
     ids = store.old(tx, home, before, terms.playbook_keep_runs)
     retention.drop(tx, ids)
@@ -290,7 +290,7 @@ def _find_check(runs: Sequence[Operation], fingerprint: str) -> str:
         if spec.check and spec.fingerprint == fingerprint:
             return run.id
     raise Conflict(
-        "No check of this playbook with these variables and hosts has ended well lately, or its files have changed "
+        "No check of this playbook with these variables and hosts has succeeded recently, or its files have changed "
         "since; order it with 'check' first, or with 'no_check_first' and a reason."
     )
 
@@ -304,7 +304,7 @@ def _are_host_keys(lines: Sequence[str]) -> None:
 def _addresses(request: PlaybookRunRequest) -> dict[str, str]:
     found = {host.name: host.address for host in request.new_hosts}
     if len(found) < len(request.new_hosts):
-        raise ValidationFailed("new_hosts: a name is there twice.", field="new_hosts")
+        raise ValidationFailed("new_hosts: a name is given twice.", field="new_hosts")
     return found
 
 

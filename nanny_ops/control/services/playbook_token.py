@@ -1,4 +1,4 @@
-"""The token of a run of a playbook: it speaks for whoever ordered the run, in its team, and ends with it."""
+"""The token of a playbook run: it acts for the user who ordered the run, in its team, and ends with the run."""
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
@@ -10,19 +10,19 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.token import Scope
 
-#: Time that it lives beyond that of its run, which may be ended late.
+#: How long the token outlives the run's time limit, since a run may be ended late.
 GRACE = timedelta(minutes=5)
 
 
 def issue(tx: Tx, run: Operation, scopes: Sequence[Scope], now: datetime) -> str:
-    """Make a token for a run that begins; return its secret, which is stored nowhere."""
+    """Create the token of a starting run; return its secret, which is not stored."""
     expires = now + timedelta(seconds=run.request["timeout_seconds"]) + GRACE
     owned = {"name": _name(run), "created_by": run.created_by, "team_id": run.team_id}
     return token.issue(tx, "operator", now, expires, scopes=sorted(set(scopes)), **owned)[1]
 
 
 def end(tx: Tx, run: Operation, now: datetime) -> None:
-    """End what tokens a run had."""
+    """Revoke the tokens of a run."""
     store.revoke_named(tx, run.team_id, _name(run), micros(now))
 
 

@@ -1,7 +1,7 @@
-"""A patch that is to do what a dry run has shown: what it takes from there, and where it came out otherwise.
+"""Patches that apply a dry run (``as_shown``): what they inherit from it, and how their result differs.
 
-A package manager plans anew whenever it runs, and a repository may have changed since. So the order is bound to the
-packages that were shown, not to their versions, and what came out otherwise is told afterwards.
+A package manager resolves again at every run, and a repository may have changed. So the order is bound to the packages
+that were shown, not to their versions, and differences are reported afterwards.
 """
 
 from collections.abc import Collection, Sequence
@@ -21,18 +21,18 @@ from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, 
 from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.patch_report import RemainingPackage
 
-#: What comes with the dry run, and is not said again.
+#: Fields that are inherited from the dry run and must not be given again.
 TAKEN = ("script_id", "script_args", "exclude", "only", "security_only", "dist_upgrade", "autoremove", "conffiles")
 #: Shipped scripts whose package managers upgrade all or nothing.
 WHOLE = frozenset({"pacman"})
-#: Most packages that an order can name.
+#: Maximum number of packages that an order can name.
 MOST = 1000
 #: Changes that follow from others and are not chosen by name.
 FOLLOW = frozenset({"install", "remove"})
 
 
 def followed(tx: Tx, person: Person, request: PatchRequest, target: str, held: Collection[Hold]) -> PatchRequest:
-    """Return a request with what its dry run had, for the packages that it listed and that nothing holds back since.
+    """Return a request with the options and packages of its dry run, except packages that are held back by now.
 
     Raises NotFound, ValidationFailed, and Conflict for a dry run of another target, or one that shows nothing to do.
     """
@@ -46,7 +46,7 @@ def followed(tx: Tx, person: Person, request: PatchRequest, target: str, held: C
     if (dry.agent_id, dry.target) != (request.agent_id, target):
         raise Conflict(f"{dry.id} was for {dry.target} of {dry.agent_id}; order a dry run of this target first.")
     if dry.request["mode"] != "dry-run" or dry.status != Status.COMPLETED:
-        raise Conflict(f"{dry.id} is no dry run that has ended well; order one first.", status=dry.status)
+        raise Conflict(f"{dry.id} is not a successful dry run; order one first.", status=dry.status)
     requested = dry.request
     reported = options.restored(requested)
     taken = {name: requested.get(name, reported.get(name, usual[name])) for name in TAKEN if name != "only"}
@@ -56,12 +56,12 @@ def followed(tx: Tx, person: Person, request: PatchRequest, target: str, held: C
 
 
 def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Difference] | None:
-    """Return where an ended order came out otherwise than its dry run has shown; None where that cannot be told."""
+    """Return how the result of an ended order differs from its dry run; None if that cannot be determined."""
     if not found.as_shown or found.finished_at is None or found.package_list is None:
         return None
     if operations.get(tx, found.as_shown, "patch", [operation.team_id]) is None:
         return None
-    # A script names what is left of ``only``; what an exception had taken out of it by then is known here alone.
+    # A script reports only what remained of ``only``; which packages an exception had removed is known only here.
     held = [RemainingPackage(name=hold.name, why="exception", reason=hold.reason) for hold in found.holds]
     left = found.report.left if found.report is not None else []
     return compared(patches.changes_of(tx, found.as_shown), found.package_list, [*left, *held])
@@ -70,7 +70,7 @@ def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Dif
 def compared(
     shown: Sequence[PackageChange], done: Sequence[PackageChange], left: Sequence[RemainingPackage] = ()
 ) -> list[Difference]:
-    """Return each package that was shown and did not come so, then each that came without having been shown."""
+    """Return the packages that were shown but not changed as shown, then those that were changed but not shown."""
     came = {(package.name, package.action == "remove"): package for package in done}
     why = {package.name: package for package in left}
     found = []
@@ -95,7 +95,7 @@ def _names(dry: Operation, changes: Sequence[PackageChange], held: Collection[st
         raise Conflict(f"{dry.id} shows {len(names)} packages; {MOST} at most can be named, so order without it.")
     free = [name for name in names if name not in held]
     if not free:
-        raise Conflict(f"All that {dry.id} shows is held back by now.", package=names[0])
+        raise Conflict(f"All packages that {dry.id} shows are now held back.", package=names[0])
     return free
 
 

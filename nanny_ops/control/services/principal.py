@@ -1,4 +1,4 @@
-"""Principals: people, tokens and agents, with their rights."""
+"""Principals: users, tokens and agents, with their rights."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -132,5 +132,5 @@ Principal = Person | HostAgent
 
 
 def is_legacy(who: object) -> bool:
-    """Return whether an agent speaks the dialect of NannyAgent 0.0.15."""
+    """Return whether an agent uses the dialect of NannyAgent 0.0.15."""
     return isinstance(who, HostAgent) and who.dialect == NANNYAGENT

@@ -33,10 +33,10 @@ class ProcessMetrics:
             ["bound"],
             registry=self.registry,
         )
-        self.resting = Gauge("nanny_nodes_resting", "Nodes that rest after repeated failures.", registry=self.registry)
-        self.rests = Counter(
-            "nanny_nodes_rested", "Rests that nodes began after repeated failures.", registry=self.registry
+        self.resting = Gauge(
+            "nanny_nodes_resting", "Nodes that are paused after repeated failures.", registry=self.registry
         )
+        self.rests = Counter("nanny_nodes_rested", "Pauses of nodes after repeated failures.", registry=self.registry)
         self.pruned = Counter(
             "nanny_rows_pruned", "Old rows and outputs that were deleted.", ["what"], registry=self.registry
         )

@@ -43,7 +43,7 @@ from nanny_ops.protocol.prune import (
 )
 from nanny_ops.protocol.realtime import PRUNE_OPERATIONS
 
-#: Snapshots that are looked through for one request, and orders that it may come to.
+#: Maximum snapshots examined for one request, and maximum orders that it may create.
 EVERY, MOST = 100_000, 500
 HOUR = 3600 * 1_000_000
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
@@ -51,7 +51,7 @@ BECOMES = {"removed": "removed", "gone": "gone"}
 
 
 class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
-    """Removal of snapshots of one guest. One request may come to many orders, so they are placed by :func:`place`."""
+    """Removal of snapshots of one guest. One request may create many orders, so they are placed by :func:`place`."""
 
     name = "prune"
     noun = "removal of snapshots"
@@ -61,12 +61,12 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
 
     def read_result(self, result: PruneResult, *, good: bool) -> dict[str, Any]:
-        """Return what became of each snapshot."""
+        """Return the outcome for each snapshot."""
         del good
         return {"removals": [asdict(removal) for removal in _plain(result)]}
 
     def on_end(self, tx: Tx, operation: Operation, result: PruneResult, now: datetime) -> None:
-        """Note what became of each snapshot, and what kept one from being removed."""
+        """Store the outcome for each snapshot, with the reason if it was not removed."""
         _note(tx, operation, _plain(result), now)
 
     def to_record(self, operation: Operation) -> PruneRecord:
@@ -85,7 +85,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
         )
 
     def to_response(self, operation: Operation) -> Prune:
-        """Return an order as people see it."""
+        """Return an order as the API shows it."""
         spec, result = operation.request, operation.result or {}
         return Prune(
             id=operation.id,
@@ -112,7 +112,7 @@ KIND = PruneKind()
 
 @dataclass(frozen=True)
 class Usual:
-    """How many stay and for how long, in hours, where a request says neither."""
+    """The default number of snapshots to keep, and their maximum age in hours."""
 
     keep: int
     hours: int
@@ -141,7 +141,7 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Usual, now: date
     until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
     made, spared = _orders(tx, doomed, person.id, until, now)
     if len(made) > MOST:
-        raise ValidationFailed(f"{len(made)} guests are concerned, and one request may be about {MOST}; narrow it.")
+        raise ValidationFailed(f"{len(made)} guests match, and one request may cover at most {MOST}; narrow it.")
     if not request.dry:
         made = [operations.create(tx, snapshot) for snapshot in made]
     orders_ = [KIND.to_response(snapshot) for snapshot in made]
@@ -152,12 +152,12 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Usual, now: date
 
 
 def is_due(tx: Tx, now: datetime) -> bool:
-    """Return whether the time of some snapshot is over."""
+    """Return whether any snapshot has expired."""
     return bool(kept.expired(tx, micros(now), 1))
 
 
 def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
-    """Order the removal of what an order of ours left for a time that is over; what cannot go is tried a day later."""
+    """Order the removal of expired snapshots; those that cannot be removed are retried a day later."""
     due = kept.expired(tx, micros(now), limit)
     for row in due:
         kept.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
@@ -170,7 +170,7 @@ def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
 
 
 def _must_be(tx: Tx, person: Person, request: PruneRequest) -> None:
-    """Tell what is not there from what has no snapshots. Raises NotFound, Forbidden."""
+    """Check that the agent, guest or cluster of a request exists. Raises NotFound, Forbidden."""
     if request.agent_id:
         agent = agents.get(tx, request.agent_id, person.teams)
         if agent is None:
@@ -187,7 +187,7 @@ def _must_be(tx: Tx, person: Person, request: PruneRequest) -> None:
 
 
 def _doomed(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
-    """Return what is too old, and of each guest what is beyond the newest that stay; strangers only count by age."""
+    """Return snapshots that are too old or beyond the number to keep per guest; foreign ones count only by age."""
     doomed: list[Snapshot] = []
     counted: dict[tuple[str, int], int] = {}
     for row in found:  # the newest first
@@ -204,7 +204,7 @@ def _doomed(found: Sequence[Snapshot], keep: int | None, hours: int | None, now:
 def _orders(
     tx: Tx, doomed: Sequence[Snapshot], who: str, until: int, now: datetime
 ) -> tuple[list[Operation], list[Spared]]:
-    """Return the orders by which these go, not yet written, and those that are spared."""
+    """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
     choice = _Choice.of(tx, doomed, now)
     spared, going = [], dict[tuple[str, int], list[Snapshot]]()
     for row in doomed:
@@ -221,7 +221,7 @@ def _orders(
 
 @dataclass(frozen=True)
 class _Choice:
-    """All that decides whether a snapshot may go, and by whom."""
+    """The data that decides whether a snapshot may be removed, and by which agent."""
 
     guests: dict[tuple[str, int], Any]
     looks: Looks
@@ -249,9 +249,9 @@ class _Choice:
         """Return why a snapshot cannot be removed, as a code and a sentence; both are empty if it can."""
         guest, agent = self.guests.get((row.scope, row.vmid)), self.agent(row)
         if row.state not in OURS or row.operation_id is None:
-            return "foreign", "It is named as ours, and no order is known to have made it."
+            return "foreign", "Its name has the prefix of nanny-ops, but no known order made it."
         if row.operation_id in self.busy:
-            return "in_use", f"{row.operation_id} has not ended and may still set the guest back to it."
+            return "in_use", f"{row.operation_id} has not ended and may still roll the guest back to it."
         presence = self.looks.judge(row, guest)
         if presence.there is False:
             return "gone", ""
@@ -272,9 +272,9 @@ class _Choice:
     def operation(
         self, place: tuple[str, int], some: Sequence[Snapshot], who: str, until: int, now: datetime
     ) -> Operation:
-        """Return the order by which some snapshots of a guest go."""
+        """Return the order that removes some snapshots of a guest."""
         guest, agent = self.guests[place], self.agent(some[0])
-        assert agent is not None  # noqa: S101  it was asked for before
+        assert agent is not None  # noqa: S101  checked before
         named = [{"name": row.name, "operation_id": row.operation_id} for row in some]
         spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
         made = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
@@ -286,7 +286,7 @@ def _plain(result: PruneResult) -> list[Removal]:
 
 
 def _note(tx: Tx, operation: Operation, removals: Iterable[Removal], now: datetime) -> None:
-    """Note what has become of each snapshot that was named, and what kept one from going."""
+    """Store the outcome for each named snapshot, with the reason if it was not removed."""
     scope, _ = upkeep.place(tx, operation)
     named = {removal["name"] for removal in operation.request["snapshots"]}
     for removal in removals:

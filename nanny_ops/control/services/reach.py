@@ -56,7 +56,7 @@ class Places:
 
 
 def places(tx: Tx, teams: Collection[str], speaking: Mapping[tuple[str, str], str] | None = None) -> Places:
-    """Return the addresses of the nodes of these teams; ``speaking`` is the result of selection.reporting, if known."""
+    """Return the addresses of the nodes of these teams; ``speaking`` is from selection.reporting, if known."""
     speaking = selection.reporting(tx, teams) if speaking is None else speaking
     return Places(selection.node_addresses(tx, teams), {agent: place for place, agent in speaking.items()})
 
@@ -87,7 +87,7 @@ def summary(excluded: Mapping[str, str]) -> str:
 
 @lru_cache(maxsize=8192)
 def reachable(text: str) -> str:
-    """Return an address in its usual form, or an empty text if it does not lead to another machine.
+    """Return an address in its usual form, or an empty string if it does not lead to another machine.
 
     Cached, since each inventory checks the same addresses.
     """
@@ -95,8 +95,8 @@ def reachable(text: str) -> str:
         address = ipaddress.ip_address(text)
     except ValueError:
         return ""
-    # Python accepts any text after a % as the zone of an address. Linux takes the unspecified address for this machine,
-    # and an IPv4-mapped IPv6 address for the IPv4 address in it: either could name the control plane itself.
+    # Python accepts any text after a % as the zone of an address. Linux treats the unspecified address as this machine,
+    # and an IPv4-mapped IPv6 address as the IPv4 address in it: either could name the control plane itself.
     if "%" in text or getattr(address, "ipv4_mapped", None) is not None:
         return ""
     return "" if address.is_loopback or address.is_unspecified or address.is_link_local else str(address)

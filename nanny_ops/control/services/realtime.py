@@ -1,4 +1,4 @@
-"""What a listener has missed."""
+"""Replay of the events that a listener has missed."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -12,13 +12,13 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.protocol.realtime import Gap
 
-#: Events replayed one by one; a listener further behind gets the open operations instead, which is all it can act on.
+#: Maximum events to replay; a listener that is further behind gets its open operations, which is all it can act on.
 REPLAY = 500
 
 
 @dataclass(frozen=True)
 class Missed:
-    """One event to send again; ``seq`` 0 means a present state rather than an event."""
+    """One event to send again; ``seq`` 0 means the current state rather than an event."""
 
     seq: int
     payload: dict[str, Any]
@@ -26,11 +26,11 @@ class Missed:
 
 @dataclass(frozen=True)
 class Replay:
-    """Everything to send before live events beyond ``upto``."""
+    """Everything to send before live events after ``upto``."""
 
     items: list[Missed]
     upto: int
-    #: What to say first when events are lost to the listener; the items are then what is open.
+    #: The notice to send first if events were lost; the items are then the open orders.
     gap: Gap | None = None
 
 
@@ -44,9 +44,9 @@ class Subscription:
 
 
 def missed(tx: Tx, subscriptions: Sequence[Subscription]) -> list[Replay]:
-    """Return for each subscriber the events behind ``last_seen``, or, without it, every order that is still open.
+    """Return for each subscriber the events after ``last_seen``, or, without it, every order that is still open.
 
-    Events that are not kept any more, or too many, are a gap: the open orders stand for them too. The log's end is
+    If events were deleted or are too many, that is a gap, and the open orders are sent instead. The log's end is
     read with the orders: with an earlier position from memory a new order would be sent twice.
     """
     first, upto = events.bounds(tx)

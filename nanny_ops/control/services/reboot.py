@@ -37,7 +37,7 @@ from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, Reboo
 #: Microseconds between an acknowledgement and the earliest start that counts: Proxmox VE reports uptimes in whole
 #: seconds and a little late, and no target restarts sooner.
 TOLERANCE = 3_000_000
-#: How long after its time a reboot may still be proved.
+#: How long after its deadline a reboot may still be proved.
 LATE = timedelta(hours=1)
 UNSUPPORTED = "The agent on {} (version {}) does not carry out reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
@@ -93,7 +93,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         )
 
     def to_response(self, operation: Operation) -> Reboot:
-        """Return a reboot as people see it."""
+        """Return a reboot as the API shows it."""
         result = operation.result or {}
         return Reboot(
             id=operation.id,
@@ -124,7 +124,7 @@ KIND = RebootKind()
 def notice(
     tx: Tx, scope: str, guests: Sequence[GuestUsage | LxcReport], nodes: Sequence[NodeUsage], at: int, now: int
 ) -> None:
-    """Note what uptimes, read at ``at``, prove of the reboots of a scope; the next sweep ends those that are proved."""
+    """Record which reboots of a scope the uptimes read at ``at`` prove; the next sweep completes them."""
     open_ones = store.unproved(tx, now - LATE // timedelta(microseconds=1), scope)
     if not open_ones:
         return
@@ -137,7 +137,7 @@ def notice(
 
 
 def proves(operation: Operation, began: int) -> bool:
-    """Check if a start at this instant is the one that was ordered: after the acknowledgement, within its time."""
+    """Check whether a start at this time is the ordered reboot: after the acknowledgement and before the deadline."""
     acknowledged = operation.started_at
     if acknowledged is None:
         return False

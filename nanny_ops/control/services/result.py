@@ -1,4 +1,4 @@
-"""Results of patch operations: taken once, idempotently, and late ones too."""
+"""Results of patch operations: stored once, idempotently, even if they are late."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -26,20 +26,20 @@ from nanny_ops.protocol.redaction import masked
 from nanny_ops.protocol.watch import STEP
 
 log = structlog.get_logger()
-#: Words that an agent may say and that go with the status of their name, where the operation still can go there.
+#: Outcomes that an agent may report and that map to the status of the same name, if that transition is allowed.
 NAMED = {Outcome.CANCELLED: Status.CANCELLED}
 
-#: Why a package was left: as a script says it, and where an exception had put it into the order's exclusions.
+#: The reason for a skipped package: as a script reports it, and if an exception added it to the exclusions.
 EXCLUDED, EXCEPTION = "excluded", "exception"
 
 
-#: The step that prints what outputs hold, and the outcome of a step that has not ended.
+#: The step that produces the output, and the outcome of a step that has not ended.
 SCRIPT, RUNNING = "script", "running"
 
 
 @dataclass(frozen=True)
 class OutputSize:
-    """Bytes of an output in the result, and of what had come ``earlier`` while the script ran."""
+    """Bytes of an output in the result, and of what was received ``earlier`` while the script ran."""
 
     size: int
     earlier: int
@@ -47,7 +47,7 @@ class OutputSize:
 
 @dataclass(frozen=True)
 class Taken:
-    """What became of an upload: ``counts`` is False where an earlier result stands, ``new`` True for the first."""
+    """The result of an upload: ``counts`` is False if an earlier result is kept; ``new`` is True for the first."""
 
     operation: Operation
     message: str
@@ -83,14 +83,14 @@ def report_steps(tx: Tx, agent: HostAgent, operation_id: str, steps: Sequence[St
 
 
 def report_output(tx: Tx, agent: HostAgent, operation_id: str, stream: str, size: int, now: datetime) -> None:
-    """Log that an output has grown to ``size`` bytes that stay as they are. Raises NotFound, Forbidden."""
+    """Log that an output has grown to ``size`` final bytes. Raises NotFound, Forbidden."""
     events.emit_output(tx, with_script(tx, agent, operation_id), stream, size, micros(now))
 
 
 def _emit_rest(
     tx: Tx, operation: Operation, report: PatchReport | None, outputs: Mapping[str, OutputSize], now: datetime
 ) -> None:
-    """Log what a result brings beyond what was reported: the rest of the output comes before the end of the script."""
+    """Log a result's steps and output that were not reported yet; the output comes before the end of the script."""
     steps = report.steps if report else []
     script = next((place for place, step in enumerate(steps) if step.name == SCRIPT), len(steps))
     known = _step_outcomes(tx, operation) if steps else {}
@@ -109,7 +109,7 @@ def _step_outcomes(tx: Tx, operation: Operation) -> dict[int, str]:
 
 
 def _emit_steps(tx: Tx, operation: Operation, steps: Sequence[Step], known: dict[int, str], now: datetime) -> None:
-    """Log steps that have begun or ended; ``known`` are the outcomes so far, and gets the new ones."""
+    """Log steps that have begun or ended; ``known`` are the outcomes so far, and is updated."""
     found = []
     for number, step in enumerate(steps, 1):
         if known.get(number, RUNNING) != RUNNING or known.get(number) == step.outcome:
@@ -123,9 +123,9 @@ def _emit_steps(tx: Tx, operation: Operation, steps: Sequence[Step], known: dict
 
 
 def essence(operation: Operation, metadata: ResultMetadata) -> bytes:
-    """Return what makes two results the same one: all but when and by whom it is sent.
+    """Return the fields that identify a result: all except when and by whom it was sent.
 
-    Raises OperationMismatch, and Fenced when another holds the lease.
+    Raises OperationMismatch, and Fenced if another claim holds the lease.
     """
     if metadata.operation_id != operation.id:
         raise OperationMismatch(
@@ -151,8 +151,8 @@ def take(
 ) -> Taken:
     """End an operation with its result, whose files are in place under ``receipt``.
 
-    Raises Fenced when another holds the lease. ``listed`` is False where the script listed no packages at all, so
-    that silence about one says nothing.
+    Raises Fenced if another claim holds the lease. ``listed`` is False if the script printed no package list, so that a
+    missing package means nothing.
     """
     operation = expected(tx, agent, operation_id)
     held = (operation.result or {}).get("receipt")
@@ -171,7 +171,7 @@ def take(
     patches.add_changes(tx, ended, changes)
     if metadata.report is not None:
         patches.add_report(tx, ended, _clean_report(metadata.report, operation))
-    if to is Status.COMPLETED and listed:  # the list of a run that failed says neither what is nor what is not there
+    if to is Status.COMPLETED and listed:  # the package list of a failed run is not reliable
         package.remember(tx, ended, changes, now)
     snapshot.remember(tx, ended, metadata.report, now)
     whole = to is Status.COMPLETED and listed and package.is_whole(ended)
@@ -180,15 +180,16 @@ def take(
 
 
 def _let_go(tx: Tx, operation: Operation, metadata: ResultMetadata, now: datetime) -> None:
-    """Release the target, unless the agent cannot tell whether the script is over, as the clone of a machine cannot."""
+    """Release the target, unless the agent cannot know whether the script has ended, as on a cloned machine."""
     if not metadata.may_run:
         lease.release(tx, operation, now)
 
 
 def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Outcome, str]:
-    """Return the status, outcome and reason that a result stands for.
+    """Return the status, outcome and reason of a result.
 
-    Agents that know only the guide say nothing but ``success``. Where both are told, the worse word counts.
+    Agents that implement only the published agent API report just ``success``. If a result also has an outcome, the
+    worse of the two counts.
     """
     known = {outcome.value: outcome for outcome in Outcome}
     stated, reason = known.get(metadata.outcome), _clean(metadata.reason)
@@ -200,7 +201,7 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
     outcome = Outcome.SCRIPT_FAILED if stated is None or stated in GOOD else stated
     if outcome is Outcome.SCRIPT_FAILED and not reason:
         code = "another code than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"
-        reason = f"The script ended with {code}; its stderr may tell why."
+        reason = f"The script ended with {code}; its stderr may show why."
     to = NAMED.get(outcome, Status.FAILED)
     possible = to in MOVES[Status(operation.status)] or to == operation.status
     return to if possible else Status.FAILED, outcome, reason
@@ -241,7 +242,7 @@ def _instant(text: str) -> int | None:
     try:
         return micros(parse_stamp(text)) if text else None
     except ValidationFailed:
-        return None  # a result is worth more than the agent's idea of when it began
+        return None  # an invalid start time must not cost the result
 
 
 def _plain(change: PackageChange) -> PackageChange:
@@ -257,7 +258,7 @@ def _plain(change: PackageChange) -> PackageChange:
 
 
 def _clean_report(report: PatchReport, operation: Operation) -> dict[str, Any]:
-    """Return a report fit to be kept; scripts know exclusions only, the order knows which of them are exceptions."""
+    """Return a report ready to store; scripts know only exclusions, the order knows which of them are exceptions."""
     held = {hold["name"]: hold["reason"] for hold in operation.request.get("holds", ())}
     left = [
         replace(package, why=EXCEPTION, reason=held[package.name])
@@ -280,5 +281,5 @@ def _cleaned(value: Any) -> Any:
 
 
 def _clean(text: str) -> str:
-    # PostgreSQL takes no NUL in a text.
+    # PostgreSQL rejects NUL in text.
     return text.replace("\0", "\N{REPLACEMENT CHARACTER}")

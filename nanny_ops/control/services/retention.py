@@ -1,4 +1,4 @@
-"""What is dropped when it is old."""
+"""Retention: deletion of old data."""
 
 from datetime import datetime, timedelta
 
@@ -30,7 +30,7 @@ from nanny_ops.control.store.investigation import drop_transcripts
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.protocol.clock import micros
 
-#: Hours that a finished attempt to enrol stays, so that a late poll gets a clear word.
+#: Hours that a finished enrolment attempt is kept, so that a late poll gets a clear error.
 DEVICE_CODE_HOURS = 24
 #: Operations dropped in one transaction: each has files, and the writer serves others in between.
 AT_ONCE = 100
@@ -40,16 +40,16 @@ STORAGE_DAYS = 2
 NOTIFICATION_DAYS = 30
 #: Days that the runs of a schedule are kept.
 SCHEDULE_RUN_DAYS = 400
-#: Days that a cluster, or a node outside one, stays to which no trusted agent belongs any more.
+#: Days that a cluster or standalone node is kept after its last trusted agent has left.
 ABANDONED_DAYS = 30
 
 
 def forget_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
-    """Drop what the scripts of old operations printed, some at once; return of how many."""
+    """Delete the output of a bounded number of old operations; return their number."""
     if not settings.output_retention_days:
         return 0
     found = store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), AT_ONCE)
-    for operation_id in found:  # before the commit: what a cut leaves is found again
+    for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
         outputs.forget(operation_id)
     drop_transcripts(tx, found)
     store.note_outputs_dropped(tx, found, micros(now))
@@ -57,9 +57,9 @@ def forget_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
 
 
 def forget_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
-    """Drop operations that ended long ago, some at once, with their outputs; return how many.
+    """Delete a bounded number of old operations with their outputs; return their number.
 
-    The audit log keeps who ordered what, and what it came to.
+    The audit log keeps who ordered what, and the outcome.
     """
     if not settings.operation_retention_days:
         return 0
@@ -71,7 +71,7 @@ def forget_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
 
 
 def forget_batches(tx: Tx, settings: Settings, now: datetime) -> int:
-    """Drop old batches whose orders are dropped, some at once; return how many."""
+    """Delete a bounded number of old batches whose orders were deleted; return their number."""
     if not settings.operation_retention_days:
         return 0
     return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), AT_ONCE)
@@ -80,7 +80,7 @@ def forget_batches(tx: Tx, settings: Settings, now: datetime) -> int:
 def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     """Delete expired metrics, events, device codes and revoked tokens; return whether there may be more.
 
-    After a long pause, or a shorter retention, millions are due: they go in steps, so that nobody waits for all.
+    After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
     """
     dropped = (
         usage.forget(tx, micros(now - timedelta(days=RAW_DAYS))),

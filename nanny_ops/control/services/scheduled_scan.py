@@ -1,7 +1,7 @@
-"""Surveys: dry runs that nobody ordered, so that what waits for a target is known before somebody asks.
+"""Scheduled scans: automatic dry runs, so that a target's pending updates are known before a user asks.
 
-Each target is looked at once per interval, at a moment of its own, one target of an agent at a time. A dry run fetches
-the package lists into a private place, which is what a survey costs its target and the network.
+Each target is scanned once per interval, at its own offset, and each agent scans one target at a time. The cost for the
+target and the network is that a dry run fetches the package lists into a private directory.
 """
 
 import hashlib
@@ -26,13 +26,13 @@ from nanny_ops.protocol.feature import QEMU
 from nanny_ops.protocol.legacy import GUIDE
 from nanny_ops.protocol.patch import PatchRequest
 
-#: Who orders surveys.
+#: The author of scheduled scans.
 SURVEYOR = "survey"
-#: How long after its agent was enrolled a target may first be looked at, at the earliest and at the latest.
+#: Earliest and latest time of a target's first scan after its agent was enrolled.
 FIRST, SPREAD = timedelta(minutes=10), timedelta(hours=1)
-#: How long an order of a survey waits for its agent, and its script may run, in seconds.
+#: Seconds that a scan waits for its agent, and that its script may run.
 PATIENCE, LONGEST = timedelta(hours=1), 900
-#: Orders that one tick places at most.
+#: Maximum orders per tick.
 AT_ONCE = 50
 
 
@@ -47,7 +47,7 @@ class Target:
 
 
 def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
-    """Return what is to be looked at now, at most one target of an agent that looks at none."""
+    """Return the targets that are due for a scan, at most one for each agent that is not scanning."""
     due: dict[str, Target] = {}
     busy = store.busy(tx, SURVEYOR)
     for team_id in team.every(tx):
@@ -64,12 +64,12 @@ def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
 
 
 def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[Operation]:
-    """Order dry runs; one that cannot be ordered is noted with the reason and tried again an interval later."""
+    """Order dry runs; one that cannot be ordered is recorded with the reason and tried again an interval later."""
     return [operation for target in due for operation in _place(tx, target, now)]
 
 
 def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime:
-    """Return when a target is to be looked at: at a moment of its own, so that looks spread by themselves."""
+    """Return when a target's scan is due; each target has its own offset, which spreads the load."""
     tried = 0 if kept is None else max(kept.looked_at or 0, kept.tried_at or 0)
     share = int.from_bytes(hashlib.sha256(f"{target.scope} {target.key}".encode()).digest()[:4]) / 2**32
     if not tried:
@@ -78,7 +78,7 @@ def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime
 
 
 def _is_lost(kept: Upkeep | None, lookers: Mapping[str, Agent], now: datetime) -> bool:
-    """Return whether the last who tried to look was one whose word does not count any more."""
+    """Return whether the target's last scan succeeded and its agent has gone silent since."""
     if kept is None or (kept.tried_at or 0) > (kept.looked_at or 0):
         return False
     looker = upkeep.scanned_by(kept, lookers)
@@ -86,7 +86,7 @@ def _is_lost(kept: Upkeep | None, lookers: Mapping[str, Agent], now: datetime) -
 
 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
-    """Yield the targets of each agent that can look at them: its host, then the guests that run on its node."""
+    """Yield the targets of each agent that can scan: its host, then the guests that run on its node."""
     enrolled, _ = agents.page(tx, [team_id], upkeep.EVERY, 0)
     able = [
         agent

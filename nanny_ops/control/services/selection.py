@@ -1,4 +1,4 @@
-"""Which targets an order of many is for: every one that fits, and of those left out the reason."""
+"""Selection of the targets of a batch: all that match, and the reason for each that is skipped."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -19,23 +19,23 @@ from nanny_ops.control.store.upkeep import Pending
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
-#: Things of one kind that are looked through at most.
+#: Maximum number of objects of one kind that are searched.
 MOST = 100_000
 RANGE = re.compile(r"([1-9][0-9]{0,8})-([1-9][0-9]{0,8})")
-#: The family of distributions that Proxmox VE and /etc/os-release name otherwise.
+#: Distribution families that Proxmox VE and /etc/os-release name differently.
 FAMILIES = {
     **dict.fromkeys(("ubuntu", "devuan", "proxmox", "raspbian"), "debian"),
     **dict.fromkeys(("fedora", "centos", "rocky", "almalinux", "rhel"), "redhat"),
     **dict.fromkeys(("opensuse", "opensuse-leap", "opensuse-tumbleweed", "sles"), "suse"),
     "archlinux": "arch",
 }
-#: Names that people use for the same family.
+#: Common aliases of families.
 SAME = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """One host or guest with all that a selection can ask for; ``agent`` is who would carry an order out."""
+    """A host or guest with all fields that a selection can match; ``agent`` would run its orders."""
 
     kind: str
     target: str
@@ -64,7 +64,7 @@ class Candidate:
 
     @property
     def os(self) -> Collection[str]:
-        """Return the names by which people may call what runs there."""
+        """Return the names that match its operating system."""
         if self.guest is not None:
             return _os([self.guest.ostype, self.system])
         return _os([self.agent.platform, self.agent.platform_family]) if self.agent else []
@@ -72,7 +72,7 @@ class Candidate:
 
 @dataclass(frozen=True)
 class _Known:
-    """What candidates are made of: names of clusters by our id, updates by scope and target, systems by guest."""
+    """The data for candidates: cluster names by our id, updates by scope and target, systems by guest."""
 
     clusters: Mapping[str, str]
     pending: Mapping[tuple[str, str], Pending]
@@ -96,7 +96,7 @@ def choose(
     start_stopped: bool,
     places: Collection[tuple[str, str]] | None = None,
 ) -> Chosen:
-    """Return all targets of a team that fit, in the order of nodes and numbers. Raises ValidationFailed.
+    """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
     ``places`` narrows them down, since several clusters may have the same VMID.
     """
@@ -107,7 +107,7 @@ def choose(
             continue
         why = _why_not(candidate, wanted, start_stopped=start_stopped)
         if _asks(unwanted) and _fits_any(candidate, unwanted, less):
-            why = ("excluded", "It fits what is excluded.")
+            why = ("excluded", "It matches an exclusion.")
         if why is None:
             found.targets.append(candidate)
         else:
@@ -121,7 +121,7 @@ def everything(tx: Tx, team_id: str) -> list[Candidate]:
 
 
 def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) -> Iterator[Candidate]:
-    """Yield the candidates that fit, also stopped ones and those without an agent. Raises ValidationFailed."""
+    """Yield the matching candidates, also stopped ones and those without an agent. Raises ValidationFailed."""
     ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
     for candidate in candidates:
         never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
@@ -130,7 +130,7 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
 
 
 def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
-    """Look up with a few queries what the orders of all targets ask for."""
+    """Prefetch, with a few queries, the data that the orders of all targets need."""
     scopes: dict[str, list[int]] = {}
     for target in targets:
         if target.guest is not None:
@@ -142,17 +142,17 @@ def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
 
 
 def skipped(candidate: Candidate, why: SkipReason, reason: str) -> Skipped:
-    """Return that a target was left out."""
+    """Return the record of a skipped target."""
     return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=why, reason=reason)
 
 
 def asks_nothing(select: Select) -> bool:
-    """Return whether a selection says nothing at all, and so would mean everything."""
+    """Return whether a selection is empty, and so would match everything."""
     return not _asks(select)
 
 
 def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
-    """Yield all hosts, and the guests that may fit the first selection; updates and systems only if one asks."""
+    """Yield all hosts, and the guests that may match the first selection; updates and systems only if needed."""
     found, _ = agents.page(tx, teams, MOST, 0)
     by_id = {candidate.id: candidate for candidate in found if candidate.status != "revoked"}
     speaking = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
@@ -167,13 +167,13 @@ def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[
     guests = _narrow(store.guest_summaries(tx, teams, gone=True), requested[0] if requested else Select())
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
         agent_ = speaking.get((guest.scope, guest.node))
-        if agent_ is None and guest.reported_by not in homes:  # one that reports guest by guest is on its node
+        if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node
             agent_ = by_id.get(guest.reported_by)
         yield _guest(guest, agent_, known)
 
 
 def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
-    """Drop guests that cannot fit: making a candidate of each takes most of the time of a small selection."""
+    """Drop guests that cannot match: building a candidate of each takes most of the time of a small selection."""
     exact: dict[str, Iterable[object]] = {
         "vmid": [] if wanted.ranges else wanted.vmids,
         "node": wanted.nodes,
@@ -216,7 +216,7 @@ def _guest(guest: GuestSummary, agent: Agent | None, known: _Known) -> Candidate
 
 
 def _fits(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
-    """Return whether a target fits every field that is given."""
+    """Return whether a target matches all given fields."""
     kinds = wanted.kinds or (["host"] if wanted.agents else ["lxc", "qemu"])
     if candidate.kind not in kinds or (_is_gone(candidate) and _vmid(candidate) not in wanted.vmids):
         return False
@@ -224,7 +224,7 @@ def _fits(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
 
 
 def _fits_any(candidate: Candidate, unwanted: Select, ranges: list[range]) -> bool:
-    """Return whether a target fits one field that is given."""
+    """Return whether a target matches any given field."""
     if candidate.kind in unwanted.kinds:
         return True
     names = _given(unwanted)
@@ -254,12 +254,12 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.os:
         yield bool(set(candidate.os).intersection(SAME.get(word.lower(), word.lower()) for word in wanted.os))
     if wanted.updates:
-        # What nothing is known of may have some: it is named among what was left out.
+        # A target with unknown updates may have some, so it is listed as skipped.
         yield candidate.pending is None or _has_updates(candidate, wanted.updates)
 
 
 def _is_named(name: str, patterns: Collection[str]) -> bool:
-    # A selection may list a thousand names, and to compare is far cheaper than to match.
+    # A selection may list a thousand names, and equality is far cheaper than pattern matching.
     if "[" not in name and name in patterns:
         return True
     return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
@@ -325,7 +325,7 @@ def _cluster(key: str | None, clusters: Mapping[str, str]) -> list[str]:
 
 
 def _os(words: Iterable[str]) -> set[str]:
-    """Return distributions with their families, as words that people use."""
+    """Return distributions with their families, by their common names."""
     tokens = {part.lower() for word in words for part in word.split()}
     return (
         tokens

@@ -1,4 +1,4 @@
-"""From a token to the principal that holds it."""
+"""Resolve a token to its principal."""
 
 import secrets
 from collections import OrderedDict
@@ -25,39 +25,39 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import ACCESS_TOKEN_LIFETIME
 
 log = structlog.get_logger()
-#: Tokens remembered between two requests; beyond that the least recently used is looked up again.
+#: Maximum number of cached tokens; the least recently used one is evicted.
 REMEMBERED = 20_000
-#: Seconds after which a token is looked up again although no change of rights was noted.
+#: Seconds after which a token is looked up again although no change of rights was logged.
 KEPT = 600.0
-#: Seconds between two looks for rights that another process has changed; the fewest, where it has notified this one.
+#: Seconds between two checks for rights that another process has changed, and the minimum after a notification.
 TRUSTED, AT_ONCE = 5.0, 0.1
-SIGNED_OUT = "The token was given back by signing out; sign in again."
+SIGNED_OUT = "The token was revoked by signing out; sign in again."
 
 
 class Sessions:
-    """Resolves tokens and remembers the answers while nobody's rights change.
+    """Resolves tokens and caches the results until rights change.
 
-    Who changes them here calls :meth:`forget`. What other processes change is found in the audit log, which is read
-    once for all tokens.
+    Code that changes rights in this process calls :meth:`forget`. Changes by other processes are found in the audit
+    log, which is read once for all tokens.
     """
 
     def __init__(self, keyring: Keyring, database: Database) -> None:
-        """Start with nothing remembered."""
+        """Start with an empty cache."""
         self.keyring = keyring
         self._database = database
         self._known: OrderedDict[str, tuple[Principal, Claims, float]] = OrderedDict()
         self._forgotten = 0
         self._agents = GroupedRead(database, _find_agents)
-        #: Up to which entry the audit log was read, when, and how many seconds that holds.
+        #: Up to which entry the audit log was read, when, and for how many seconds that is valid.
         self._audited: int | None = None
         self._checked_at, self._trusted = 0.0, 0.0
 
     async def resolve(self, token: str, now: datetime) -> tuple[Principal, Claims]:
-        """Return who holds the token. Raises TokenInvalid, TokenExpired, AgentRevoked or Forbidden."""
+        """Return the token's principal. Raises TokenInvalid, TokenExpired, AgentRevoked or Forbidden."""
         if not 0 <= now.timestamp() - self._checked_at < self._trusted:
             await self._check_rights(now.timestamp())
         known = self._known.get(token)
-        # The use of an opaque token is noted once a minute, by looking it up.
+        # The use of an opaque token is recorded once a minute, when it is looked up.
         longest = tokens.NOTED if tokens.is_opaque(token) else KEPT
         if known is None or not 0 <= now.timestamp() - known[2] < longest:
             return await self._look_up(token, now)
@@ -67,12 +67,12 @@ class Sessions:
         return known[0], known[1]
 
     def doubt(self) -> None:
-        """Look for changed rights with the next request: another process may have notified this one of them."""
+        """Check for changed rights at the next request: another process may have sent a notification."""
         self._trusted = AT_ONCE
 
     async def _check_rights(self, at: float) -> None:
-        """Forget all answers where rights have changed since the last look."""
-        self._checked_at, self._trusted = at, TRUSTED  # requests that come meanwhile need not look as well
+        """Clear the cache if rights have changed since the last check."""
+        self._checked_at, self._trusted = at, TRUSTED  # concurrent requests need not check as well
         try:
             last, actions = await self._database.read(lambda tx: audit.actions_after(tx, self._audited))
         except Unavailable:
@@ -89,7 +89,7 @@ class Sessions:
         else:
             claims = self.keyring.read_access(token, now)
             principal = await self._find_principal(claims)
-        if before == self._forgotten:  # else rights changed while we read: this answer may be the old one
+        if before == self._forgotten:  # otherwise rights changed during the read, and this result may be stale
             self._known[token] = (principal, claims, now.timestamp())
             self._known.move_to_end(token)
             if len(self._known) > REMEMBERED:
@@ -110,19 +110,19 @@ class Sessions:
         if found.last_used_at is None or found.last_used_at <= since:
             try:
                 await self._database.write(lambda tx: store.touch(tx, found.id, micros(now), since))
-            except Unavailable as error:  # a full disk must not take away the sight of what fills it
+            except Unavailable as error:  # users must still be able to read while the disk is full
                 log.warning("use of a token not noted", token=found.id, reason=error.message)
         audience: Audience = "agent" if found.kind == "agent" else "user"
         return principal, Claims(principal.id, audience, found.id, found.expires_at // 1_000_000)
 
     def forget(self, subject: str) -> None:
-        """Look everything about this user, agent or token up again: call it when their rights have changed."""
+        """Evict a user, agent or token from the cache; call it when their rights have changed."""
         self._forgotten += 1
         for token in [token for token, (who, *_) in self._known.items() if subject in {who.id, who.token_id}]:
             del self._known[token]
 
     def forget_all(self) -> None:
-        """Look everybody up again: call it when teams have changed."""
+        """Clear the cache; call it when teams have changed."""
         self._forgotten += 1
         self._known.clear()
 
@@ -133,9 +133,9 @@ def begin(keyring: Keyring, user_id: str, now: datetime) -> dict[str, Any]:
 
 
 def renew(tx: Tx, keyring: Keyring, token: str, now: datetime) -> dict[str, Any]:
-    """Trade the refresh token of a session for fresh tokens. Raises TokenInvalid, TokenExpired, Forbidden.
+    """Exchange the refresh token of a session for fresh tokens. Raises TokenInvalid, TokenExpired, Forbidden.
 
-    The old one stays good until it expires: programs that share it may renew at the same moment.
+    The old one stays valid until it expires: programs that share it may renew at the same moment.
     """
     claims = keyring.read_session(token, now)
     if users.is_revoked(tx, claims.session):
@@ -175,8 +175,8 @@ def _holder(tx: Tx, secret: str, now: datetime) -> tuple[store.Token, Principal]
     owner = _person(tx, found.created_by)
     role = owner.roles.get(found.team_id)
     if role is None:
-        raise Forbidden("Who made this token is no longer in its team.")
-    # Not an admin of the installation, whoever made it: a token works in one team.
+        raise Forbidden("The creator of this token is no longer in its team.")
+    # Never an admin of the installation, even if its creator is: a token works in one team.
     scoped = replace(owner, is_admin=False, roles={found.team_id: role}, scopes=frozenset(found.scopes))
     return found, replace(scoped, token_id=found.id)
 

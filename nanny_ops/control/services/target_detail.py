@@ -1,4 +1,4 @@
-"""What is known of the upkeep of one guest or host: its agent, updates, holds and orders."""
+"""Details of one guest or host: its agent, updates, holds and orders."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -25,7 +25,7 @@ HISTORY = 15
 
 @dataclass(frozen=True)
 class TargetDetail:
-    """A target; ``agent`` carries out its orders, and ``guest`` is None for that agent's host."""
+    """A target; ``agent`` runs its orders, and ``guest`` is None for that agent's host."""
 
     team_id: str
     agent: Agent | None

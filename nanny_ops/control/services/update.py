@@ -71,7 +71,7 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         )
 
     def to_response(self, operation: Operation) -> Update:
-        """Return an update as people see it."""
+        """Return an update as the API shows it."""
         spec = operation.request
         return Update(
             id=operation.id,

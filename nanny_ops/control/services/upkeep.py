@@ -1,7 +1,7 @@
-"""How well targets are kept: what waits for them, whether they must be restarted, how long they get fixes.
+"""Patch status of targets: pending updates, required reboots, and end of support.
 
-Every dry run and every patch adds to it, the scheduled scans among them. What
-nobody has looked at, or not for long, is unknown and never up to date.
+Every dry run and patch updates it, including scheduled scans. A target that was never scanned, or not recently, is
+unknown and never up to date.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -28,26 +28,26 @@ from nanny_ops.protocol.patch_report import PatchReport, System
 from nanny_ops.protocol.upkeep import UpkeepRow, UpkeepState
 
 DAY = 86_400_000_000
-#: After this many microseconds what was found says nothing of today any more.
+#: Microseconds after which the result of a scan is stale.
 STALE = 7 * DAY
-#: Keys of a report that are kept, and most entries of each list among them.
+#: Keys of a report that are stored, and the maximum length of each list among them.
 KEPT, MOST = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest"), 100
-#: Targets that are looked through for one answer.
+#: Maximum targets examined for one response.
 EVERY = 100_000
-#: Targets that a query names at most; beyond that whole clusters are read.
+#: Maximum targets that a query names; beyond that whole clusters are read.
 NAMED_AT_ONCE = 1_000
 NOTHING = Pending(0, 0, 0)
 AnyGuest = inventory.Guest | selection.GuestSummary
 #: As released: programs may compare it.
 NEVER = "Nobody has looked yet."
-REVOKED = "The agent that looked last, on {}, was revoked; a dry run by another one tells."
-SILENT = "The agent that looked last, on {}, is silent."
-UNHEARD = "No agent tells of it now."
+REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
+SILENT = "The agent that scanned it last, on {}, is silent."
+UNHEARD = "No agent reports it now."
 
 
 @dataclass(frozen=True, kw_only=True)
 class Wanted:
-    """Which targets are wanted; None and an empty text do not filter."""
+    """Filter for targets; None and an empty string match everything."""
 
     state: str = ""
     support: str = ""
@@ -57,21 +57,21 @@ class Wanted:
 
 @dataclass(frozen=True)
 class _Known:
-    """All that the rows of one answer are made of."""
+    """The data for the rows of one response."""
 
     upkeep: Mapping[tuple[str, str], Upkeep]
     pending: Mapping[tuple[str, str], Pending]
     clusters: Mapping[str, str]
-    #: Those who looked, by id.
+    #: The agents that scanned, by id.
     agents: Mapping[str, Agent]
     silent: Collection[str]
     now: datetime
     instant: int
-    #: How the few systems of a fleet stand, each judged once.
+    #: The support status of each distinct system, computed once.
     _ends: dict[tuple[Any, ...], EndOfLife] = field(default_factory=dict)
 
     def support(self, system: Mapping[str, Any] | None) -> EndOfLife:
-        """Say until when a system gets fixes."""
+        """Return until when a system is supported."""
         key = tuple((system or {}).values())
         if key not in self._ends:
             self._ends[key] = end_of_life.judge(System(**system) if system else None, self.now.date())
@@ -79,7 +79,7 @@ class _Known:
 
 
 class Assessment(NamedTuple):
-    """How a target stands: what lists are filtered and sorted by."""
+    """The patch status of a target, by which lists are filtered and sorted."""
 
     kept: Upkeep
     waits: Pending
@@ -88,7 +88,7 @@ class Assessment(NamedTuple):
 
     @property
     def pending(self) -> int | None:
-        """Return how many packages wait, None where nobody has looked."""
+        """Return the number of pending updates; None if the target was never scanned."""
         return self.waits.count if self.kept.looked_at is not None else None
 
     @property
@@ -104,7 +104,7 @@ class Assessment(NamedTuple):
 
 
 def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, whole: bool) -> None:
-    """Store the result of a patch; ``whole`` says that all packages of the target were looked at."""
+    """Store the result of a patch; ``whole`` says that all packages of the target were checked."""
     before = _before(tx, operation)
     good = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
     trouble = "" if good else f"{operation.outcome}: {operation.reason}"[:1000]
@@ -116,9 +116,9 @@ def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: date
 
 
 def page(tx: Tx, who: Person, wanted: Wanted, limit: int, offset: int, now: datetime) -> tuple[list[UpkeepRow], int]:
-    """Return a page of targets in a person's teams, the worst first, and how many there are.
+    """Return a page of targets in a person's teams, the worst first, and the total.
 
-    These are hosts with an agent, and guests that are no templates.
+    These are hosts with an agent, and guests that are not templates.
     """
     enrolled, _ = agents.page(tx, who.teams, EVERY, 0)
     hosts = [item for item in enrolled if item.status != "revoked"]
@@ -135,7 +135,7 @@ def page(tx: Tx, who: Person, wanted: Wanted, limit: int, offset: int, now: date
 
 
 def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[str, dict[str, Any]]:
-    """Return for each guest, by our id, what a list of guests says of its upkeep."""
+    """Return the patch status of each guest for lists, by our id."""
     return {
         key: {"upkeep": {"state": found.state, **found.brief, "looked_at": stamp_micros(found.kept.looked_at)}}
         for key, found in assess(tx, (), guests, unreported(tx, guests, now), now).items()
@@ -145,13 +145,13 @@ def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[
 def assess(
     tx: Tx, hosts: Sequence[Agent], guests: Sequence[AnyGuest], mute: Collection[str], now: datetime
 ) -> dict[str, Assessment]:
-    """Return the upkeep of hosts, by the agent's id, and of guests, by our id; ``mute`` is from :func:`unreported`."""
+    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`."""
     if not (hosts or guests):
         return {}
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
     scopes = {item.cluster_pk or item.id for item in hosts} | {item.scope for item in guests}
     targets = {host_key(item.id) for item in hosts} | {f"{item.kind}:{item.vmid}" for item in guests}
-    # Clusters share VMIDs, so few names may stand for many guests; each name is looked up for each agent.
+    # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
     known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= NAMED_AT_ONCE else None, {}, now)
     return {item.id: _judge_host(item, known) for item in hosts} | {
         item.id: _judge_guest(item, known, unknown=item.id in mute) for item in guests
@@ -161,8 +161,8 @@ def assess(
 def words(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
     """Return what a target runs: the system and version that a scan found, followed by what is ``reported``.
 
-    Proxmox VE calls all relatives of RHEL ``centos`` and no container's version; an agent's host has none either. A
-    number that was given to another guest since, which says something else, is not taken for the old one.
+    Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
+    either. If the VMID was reused by a guest that reports another system, the old scan is ignored.
     """
     kept = store.find(tx, agent.cluster_pk or agent.id, host_key(agent.id) if target == "host" else target)
     system = System(**kept.body["system"]) if kept and kept.body.get("system") else System()
@@ -171,7 +171,7 @@ def words(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[st
 
 
 def scanned_by(kept: Upkeep | None, known: Mapping[str, Agent]) -> Agent | None:
-    """Return whose agent looked at a target last; None where nobody did, or nobody knows."""
+    """Return the agent that last scanned a target; None if there is none, or it is unknown."""
     return known.get(kept.agent_id or "") if kept is not None else None
 
 
@@ -190,7 +190,7 @@ def _known(
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
-    """Return the guests of which nobody can say now how they are."""
+    """Return the guests that no agent reports now."""
     return reporting_agents.mute(tx, "guest", guests, micros(now)) | {
         item.id for item in guests if item.unknown_since is not None
     }
@@ -202,14 +202,14 @@ def _before(tx: Tx, operation: Operation) -> Upkeep:
 
 
 def place(tx: Tx, operation: Operation) -> tuple[str, str]:
-    """Return what the target of an operation is called here."""
+    """Return the key of an operation's target."""
     agent = agents.find(tx, operation.agent_id)
     scope = (agent.cluster_pk if agent else None) or operation.agent_id
     return scope, host_key(operation.agent_id) if operation.target == "host" else operation.target
 
 
 def host_key(agent_id: str) -> str:
-    """Return what an agent's host is called here."""
+    """Return the key of an agent's host."""
     return f"host:{agent_id}"
 
 
@@ -218,14 +218,14 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
         return {}
     fields: dict[str, Any] = {name: getattr(report, name) for name in KEPT}
     fields = {name: value[:MOST] if isinstance(value, list) else value for name, value in fields.items()}
-    if report.reboot_required is None:  # a run that could not find out changes nothing of what is known
+    if report.reboot_required is None:  # a run that could not determine it keeps the stored value
         fields = {name: value for name, value in fields.items() if not name.startswith("reboot_")}
     fields["left"] = len(report.left)
     return fields if report.system is None else {**fields, "system": asdict(report.system)}
 
 
 def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, now: datetime) -> None:
-    """Say once when a restart has become necessary, and when it no longer is."""
+    """Emit one event when a restart becomes necessary, and one when it no longer is."""
     old, new = before.body.get("reboot_required"), after.body.get("reboot_required")
     if new is None or bool(old) == new:
         return
@@ -248,7 +248,7 @@ def _judge_guest(guest: AnyGuest, known: _Known, *, unknown: bool) -> Assessment
 
 
 def _judge(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
-    """Say how a target stands; ``unknown`` means that nobody reports it now."""
+    """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
     kept = known.upkeep.get(key)
     if kept is None:
         kept = Upkeep(scope=key[0], target=key[1], team_id="")
@@ -265,7 +265,7 @@ def _judge(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
 
 
 def _row(found: Assessment, target: Agent | AnyGuest, known: _Known) -> UpkeepRow:
-    """Return a target as people see it."""
+    """Return a target as the API shows it."""
     kept, is_host = found.kept, isinstance(target, Agent)
     system = System(**kept.body["system"]) if kept.body.get("system") else None
     support = known.support(kept.body.get("system"))
@@ -299,7 +299,7 @@ def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str
         return "unknown", kept.trouble or NEVER
     age = instant - kept.looked_at
     if age > STALE:
-        return "unknown", f"Last looked at {age // DAY} days ago. {kept.trouble}".strip()
+        return "unknown", f"Last scanned {age // DAY} days ago. {kept.trouble}".strip()
     return "pending" if waits.count else "up_to_date", kept.trouble
 
 

@@ -26,13 +26,13 @@ from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP, WatchEnd
 Noun = AnyKind | Literal["order", "batch"]
 #: Events read at once.
 PAGE = 200
-#: The position behind the end: whoever has it has read everything. JavaScript's largest whole number.
+#: The position after the last event: a reader at it has read everything. JavaScript's largest safe integer.
 PAST_END = 2**53 - 1
 
 
 @dataclass(frozen=True)
 class Message:
-    """One event as followers get it; ``position`` is what to go on from."""
+    """One event as followers get it; ``position`` is where to resume."""
 
     position: int
     name: str
@@ -41,7 +41,7 @@ class Message:
 
 @dataclass(frozen=True)
 class Page:
-    """Events behind a position, with the orders that they are about; ``readable`` where outputs may be read."""
+    """Events after a position, with the orders that they are about; ``readable`` if outputs may be read."""
 
     team_id: str
     readable: bool
@@ -52,7 +52,7 @@ class Page:
 
 
 def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datetime) -> Page:
-    """Return what has happened behind a position. Raises NotFound."""
+    """Return the events after a position. Raises NotFound."""
     if noun == "batch":
         batch = batches.visible(tx, person, key)
         found = events.of_batch(tx, key, position, PAGE)
@@ -69,17 +69,17 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
 
 
 class Reader:
-    """Reads one thing from a position on; it keeps nothing but the position."""
+    """Reads the events of one order or batch from a position; it keeps only the position."""
 
     def __init__(
         self, database: Database, outputs: Outputs, clock: Callable[[], datetime], noun: Noun, key: str, position: int
     ) -> None:
-        """Go on behind ``position``; 0 is the beginning."""
+        """Resume after ``position``; 0 is the beginning."""
         self._database, self._outputs, self._clock = database, outputs, clock
         self._noun, self._key, self.position = noun, key, position
 
     async def read(self, person: Person) -> AsyncGenerator[Message, None]:
-        """Yield what has happened since the last time; the very last message is ``end``. Raises NotFound."""
+        """Yield the events since the last call; the very last message is ``end``. Raises NotFound."""
         more = True
         while more:
             page = await self._database.read(
@@ -105,7 +105,7 @@ class Reader:
             yield Message(event.seq, name, record)
 
     async def _output(self, order: Operation, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
-        """Yield a part of an output; where it takes several messages, only the last one moves the position."""
+        """Yield a part of an output; if it takes several messages, only the last one moves the position."""
         file = await self._open(order, stream)
         if file is None:  # dropped because of its age
             return
@@ -123,7 +123,7 @@ class Reader:
                 )
 
     async def _open(self, order: Operation, stream: Stream) -> BinaryIO | None:
-        """Open an output; where its result has come since the order was read, that one's."""
+        """Open an output; that of the result, if one has arrived since the order was read."""
         file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(order), stream)
         if file is None and order.result is None:
             known = await self._database.read(lambda tx: operations.some(tx, [order.id]))
@@ -153,12 +153,12 @@ def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
 
 
 def _is_over(order: Operation, now: datetime) -> bool:
-    """Return whether nothing more is to come: it has ended, and nobody is known to work on its target."""
+    """Return whether an order is final: it has ended, and no job is known to be running on its target."""
     return order.status in ENDED and (order.held_until or 0) <= micros(now)
 
 
 def _may_read(person: Person, team_id: str, created_by: str) -> bool:
-    """Return whether a person may read outputs: operators, and who ordered it."""
+    """Return whether a person may read outputs: as an operator or the order's author."""
     if created_by == person.id:
         return True
     try:

@@ -125,7 +125,7 @@ def after(tx: Tx, wanted: Filter, seq: int) -> list[Row]:
 
 
 def actions_after(tx: Tx, seq: int | None) -> tuple[int, set[str]]:
-    """Return the number of the last entry, and what was done behind another one; nothing for None."""
+    """Return the number of the last entry, and the actions after a given one; nothing for None."""
     last = tx.connection.execute(select(func.max(audit.c.seq))).scalar() or 0
     if seq is None or last <= seq:
         return last, set()

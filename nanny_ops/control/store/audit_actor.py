@@ -1,4 +1,4 @@
-"""On whose behalf something is written: set where a request comes in, read where the audit's log is written."""
+"""The actor of a write: set when a request arrives, and read when the audit log is written."""
 
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -6,13 +6,13 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Caller:
-    """Who asks; ``kind`` is person, agent, nobody (not signed in), local (a command on this machine) or system."""
+    """The actor; ``kind`` is person, agent, nobody (not signed in), local (a command on this machine) or system."""
 
     kind: str
     id: str = ""
     #: An e-mail address or a host name, as it was then.
     name: str = ""
-    #: Of the opaque token that was shown, if one was.
+    #: The id of the opaque token that was used, if any.
     token_id: str = ""
     peer: str = ""
     request_id: str = ""

@@ -1,4 +1,4 @@
-"""What is read to decide whether a host or guest may go down. The statements are built once: each order needs them."""
+"""Queries that decide whether a host or guest may go down. The statements are built once: each order needs them."""
 
 from itertools import starmap
 from typing import Any, NamedTuple
@@ -66,7 +66,7 @@ class ClusterState(NamedTuple):
 
 
 def hosts(tx: Tx, team_id: str, scope: str) -> list[Host]:
-    """Return the agents of a scope, the one that was heard last at the end."""
+    """Return the agents of a scope, the most recently seen one last."""
     rows = tx.connection.execute(_HOSTS, {"team": team_id, "scope": scope}).all()
     return [Host(Agent(*row[:-2]), *row[-2:]) for row in rows]
 

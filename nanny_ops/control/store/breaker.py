@@ -1,4 +1,4 @@
-"""How often agents have failed in a row."""
+"""Consecutive technical failures of agents."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -27,12 +27,12 @@ class Breaker:
 
 
 def lock(tx: Tx, agent_id: str) -> None:
-    """Let one process at a time count for an agent: two ends at once must both count."""
+    """Serialize counting for an agent: two concurrent results must both count."""
     lock_target(tx, agent_id, "breaker")
 
 
 def get(tx: Tx, agent_id: str) -> Breaker | None:
-    """Find how often an agent has failed; None where its last order did not."""
+    """Find an agent's failure count; None if its last order did not fail."""
     row = tx.connection.execute(select(rows).where(rows.c.agent_id == agent_id)).first()
     return None if row is None else Breaker(**row._mapping)
 
@@ -50,23 +50,23 @@ def untold(tx: Tx, failures: int, limit: int) -> list[Breaker]:
 
 
 def open_count(tx: Tx) -> int:
-    """Count the nodes that rest."""
+    """Count the paused nodes."""
     return tx.connection.execute(select(func.count()).where(rows.c.opened_at.is_not(None))).scalar_one()
 
 
 def open_nodes(tx: Tx, teams: Collection[str]) -> set[tuple[str, str]]:
-    """Return the teams' nodes that rest, by scope and the node's name."""
+    """Return the teams' paused nodes, by scope and the node's name."""
     joined = select(reporters.c.scope, reporters.c.node).join(rows, rows.c.agent_id == reporters.c.agent_id)
     chosen = rows.c.opened_at.is_not(None) & rows.c.team_id.in_(teams)
     return {(row.scope, row.node) for row in tx.connection.execute(joined.where(chosen))}
 
 
 def put(tx: Tx, row: Breaker, *, known: bool) -> None:
-    """Write how often an agent has failed."""
+    """Store an agent's failure count."""
     mine = rows.c.agent_id == row.agent_id
     tx.connection.execute((update(rows).where(mine) if known else insert(rows)).values(**vars(row)))
 
 
 def forget(tx: Tx, agent_id: str) -> None:
-    """Begin to count again."""
+    """Reset an agent's failure count."""
     tx.connection.execute(delete(rows).where(rows.c.agent_id == agent_id))

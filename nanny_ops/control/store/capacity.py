@@ -1,4 +1,4 @@
-"""Which patches run and which ask to begin in one cluster, or on one host outside a cluster."""
+"""Running and waiting patches of one cluster, or of one standalone host."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from nanny_ops.control.store.lease import UNBEGUN
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import agents, operations
 
-#: Orders that ask at the same time and are looked at; those behind wait for these in any case.
+#: Maximum waiting orders that are considered; later ones wait for these in any case.
 ASKING = 500
 
 
@@ -24,7 +24,7 @@ def running(tx: Tx, scope: str, now: int) -> list[Operation]:
 
 
 def asking(tx: Tx, scope: str, now: int, asked_since: int) -> list[Operation]:
-    """Return the patches that have asked since an instant and may not begin yet, the oldest first."""
+    """Return the patches that have asked to start since an instant and must wait, the oldest first."""
     waits = operations.c.status.in_(UNBEGUN) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
     oldest = _within(scope).where(waits).order_by(operations.c.created_at, operations.c.id)
     return _of(tx, oldest.limit(ASKING))

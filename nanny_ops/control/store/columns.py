@@ -1,4 +1,4 @@
-"""What the declarations of tables are made of."""
+"""Column types and helpers for table declarations."""
 
 from importlib import import_module
 
@@ -17,7 +17,7 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects.sqlite import Insert
 
-#: SQLite counts up by itself only in a column of exactly INTEGER.
+#: SQLite auto-increments only a column of exactly the type INTEGER.
 Sequence = BigInteger().with_variant(Integer, "sqlite")
 Instant = BigInteger
 Id = String(64)
@@ -48,17 +48,17 @@ class OptionalId(TypeDecorator[str]):
 
 
 def team() -> "Column[str]":
-    """Return the column that says whose a row is."""
+    """Return the column with the team of a row."""
     return Column("team_id", Id, ForeignKey("teams.id"), nullable=False)
 
 
 def instants(*names: str) -> "list[Column[int]]":
-    """Return columns for instants that may not have come."""
+    """Return nullable timestamp columns."""
     return [Column(name, Instant) for name in names]
 
 
 def partial_index(name: str, *columns: str, where: str) -> Index:
-    """Return an index of those rows alone that fulfil a condition; a query must state it in the same words.
+    """Return an index of the rows that match a condition; a query must repeat the condition literally.
 
     Migrations create it on both databases; ``postgresql_where`` here would load that dialect for SQLite too (2 MiB).
     """

@@ -1,4 +1,4 @@
-"""A consistent copy of the database while it is used, and what is known of a copy."""
+"""Consistent copies of a database that is in use, and their verification."""
 
 import sqlite3
 from contextlib import closing
@@ -11,15 +11,15 @@ from nanny_ops.errors import SettingsError
 
 #: Pages copied at once, 4 MiB: in between a signal can end the copy.
 PAGES = 1024
-#: Seconds that a lock may take.
+#: Seconds to wait for a lock.
 PATIENCE = 30.0
 
 
 def copy_sqlite(source: Path, target: Path) -> None:
     """Write the state of one instant into a new file (sqlite.org/backup.html). Raises SettingsError.
 
-    The copy reads inside one read transaction: without it each commit of another process begins the copy anew, and
-    under steady writing it never ends. The log beside the file grows meanwhile, by what is written during the copy.
+    The copy reads inside one read transaction: without it each commit of another process restarts the copy, and
+    under steady writing it never ends. The write-ahead log grows meanwhile, by what is written during the copy.
     """
     try:
         with (
@@ -37,7 +37,7 @@ def copy_sqlite(source: Path, target: Path) -> None:
 
 
 def check_sqlite(file: Path) -> str:
-    """Return the revision of a database that is whole. Raises SettingsError."""
+    """Return the revision of a database after checking its integrity. Raises SettingsError."""
     try:
         with closing(sqlite3.connect(f"file:{file}?mode=ro", uri=True)) as opened:
             (verdict,) = opened.execute("PRAGMA quick_check(1)").fetchone()
@@ -57,7 +57,7 @@ def postgres_environ(url: str) -> dict[str, str]:
     try:
         parsed = make_url(url)
     except ArgumentError as error:
-        raise SettingsError("database_url is no address of a database.") from error
+        raise SettingsError("database_url is not a valid database URL.") from error
     environ = {
         "PGUSER": parsed.username,
         "PGPASSWORD": parsed.password,

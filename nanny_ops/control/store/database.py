@@ -1,8 +1,8 @@
-"""One door to the database: reads run side by side, writes run one after another and share commits.
+"""Access to the database: reads run concurrently; writes are serialized and share commits.
 
-SQLite is the embedded default (WAL, one writing thread); PostgreSQL by address. A write is a plain function of a
-:class:`Tx`. Whatever is waiting when the writer comes free shares one commit, and every caller is answered after the
-commit that holds its work.
+SQLite is the embedded default (WAL, one writing thread); PostgreSQL is selected by URL. A write is a plain function of
+a :class:`Tx`. All writes that are queued when the writer becomes free share one commit, and each caller returns after
+the commit that contains its write.
 """
 
 import asyncio
@@ -39,10 +39,10 @@ from nanny_ops.errors import BadRequest, DatabaseUnreachable, Unavailable
 
 T = TypeVar("T")
 log = structlog.get_logger()
-#: Writes that share one commit at most: bounds the time a caller waits for others.
+#: Maximum writes per commit; bounds the time that a caller waits for others.
 GROUP = 512
-#: Where PostgreSQL notifies every control plane of a commit that logged events, and the number of this process, which
-#: its own notifications carry: it need not be woken by them.
+#: The PostgreSQL channel for commits that logged events, and the id by which this process recognizes and ignores its
+#: own notifications.
 CHANNEL, PROCESS = "nanny_ops_events", str(secrets.randbits(31))
 #: Seconds until a listener sees that the database was closed, and until one that lost its connection makes a new one.
 LISTEN_ROUND, LISTEN_AGAIN = 1.0, 2.0
@@ -51,13 +51,13 @@ LISTEN_TIMEOUT = 30.0
 READERS = 4
 #: Old rows that one transaction drops: the writer serves others in between.
 DROPPED_AT_ONCE = 5000
-#: PostgreSQL takes no NUL in text and no number beyond a column's width; what is asked with one cannot be there.
+#: PostgreSQL rejects NUL in text and numbers beyond a column's width; no row can match such a value.
 UNSTORABLE = "A value in the request is one that the database cannot hold."
-#: PostgreSQL's words for a transaction that it undid for another's sake (deadlock, serialization), and how often such
-#: a one is tried.
+#: PostgreSQL's codes for a transaction that it rolled back in a conflict (deadlock, serialization), and the number of
+#: attempts.
 VICTIM, TRIES = frozenset({"40P01", "40001"}), 3
-CLOSED = "The control plane is ending."
-#: What lets one work of a commit be undone; as plain text, since an object for each costs more than the statement.
+CLOSED = "The control plane is shutting down."
+#: Savepoints for single writes of a commit; plain SQL, since an object for each costs more than the statement.
 _MARK, _KEEP, _BACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
 
 
@@ -84,7 +84,7 @@ class Database:
 
     url: str
     on_commit: Callable[[], None] = lambda: None
-    #: Signs the head of the audit's log.
+    #: Signs the head of the audit log.
     seal: bytes = field(default=b"", repr=False)
     _queue: "queue.SimpleQueue[_Work | None]" = field(default_factory=queue.SimpleQueue)
     _closed: bool = False
@@ -93,7 +93,7 @@ class Database:
         """Open nothing yet; engines connect on first use."""
         self.sqlite = self.url.startswith("sqlite")
         self._engine = _engine(self.url, pool_size=1 if self.sqlite else READERS)
-        #: For commits of appended rows alone: a power cut may take the last of them, never an order or a result.
+        #: For commits of appended rows alone: a power cut may lose the last of them, never an order or a result.
         self._hasty = self._engine.execution_options(durable=False)
         self._reading = _engine(self.url, pool_size=READERS, query_only=self.sqlite)
         self._readers = ThreadPoolExecutor(READERS, thread_name_prefix="store-read")
@@ -150,9 +150,9 @@ class Database:
         return outcome
 
     async def append(self, statement: Executable, row: Mapping[str, Any]) -> None:
-        """Execute a statement with one row; rows of one commit travel as one executemany.
+        """Execute a statement with one row; rows of one commit are sent as one executemany.
 
-        For hot paths: about a tenth of the price of :meth:`write`. The row must already be valid.
+        For hot paths: about a tenth of the cost of :meth:`write`. The row must already be valid.
         """
         await self.append_all((statement, row))
 
@@ -179,7 +179,7 @@ class Database:
                 return
 
     def _listen_forever(self) -> None:
-        """Pass on what other processes notify; where the connection is lost, listeners look without being woken."""
+        """Forward notifications of other processes; while the connection is lost, listeners poll."""
         broken = (DBAPIError, self._engine.dialect.dbapi.Error)  # type: ignore[union-attr]
         while not self._closed:
             try:
@@ -195,7 +195,7 @@ class Database:
             connection.execution_options(isolation_level="AUTOCOMMIT").exec_driver_sql(f"LISTEN {CHANNEL}")
             driver: Any = connection.connection.driver_connection
             connection.detach()  # the pool must not hand out a connection that listens
-            self._wake()  # for what was committed while nobody listened
+            self._wake()  # for commits made while not listening
             self._listen_attempted.set()
             while not self._closed:
                 notices = driver.notifies(timeout=LISTEN_ROUND, stop_after=1)
@@ -213,7 +213,7 @@ class Database:
             durable = any(work.durable for work in group)
             with (self._engine if durable else self._hasty).begin() as connection:
                 logged = _run(connection, group)
-        except Exception as error:  # noqa: BLE001  carried to the callers; a writer that ends leaves them all waiting
+        except Exception as error:  # noqa: BLE001  passed to the callers, who would otherwise wait forever
             logged = False
             if len(group) > 1:  # one bad row must not cost the others their commit
                 for work in group:
@@ -229,12 +229,12 @@ class Database:
 
 
 def sqlite_url(directory: Path) -> str:
-    """Return the address of the embedded database in a data directory."""
+    """Return the URL of the embedded database in a data directory."""
     return f"sqlite:///{directory / 'nanny-ops.db'}"
 
 
 def oldest(instant: Column[int], before: int) -> ColumnElement[bool]:
-    """Return what picks the oldest rows before an instant; those of one instant go together, so that it always ends."""
+    """Return a condition for the oldest rows before an instant; ties are included, so that it always makes progress."""
     first = select(instant).where(instant < before).order_by(instant)
     last = first.offset(DROPPED_AT_ONCE - 1).limit(1).scalar_subquery()
     return instant <= func.coalesce(last, before - 1)
@@ -246,7 +246,7 @@ def _promise() -> tuple[asyncio.AbstractEventLoop, asyncio.Future[Any]]:
 
 
 def _drain(source: "queue.SimpleQueue[_Work | None]") -> list[_Work | None]:
-    """Return what waits beside the first, up to the end if that is among it."""
+    """Return the writes that are queued after the first, up to the stop marker if there is one."""
     found: list[_Work | None] = []
     while len(found) < GROUP - 1 and (not found or found[-1] is not None):
         try:
@@ -272,7 +272,7 @@ def _run(connection: Connection, group: list[_Work]) -> bool:
 
 
 def _alone(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared: dict[str, Any]) -> bool:
-    """Run what shares its commit with nothing; an error undoes the whole transaction and needs no savepoint."""
+    """Run a write that has a commit to itself; an error rolls back the whole transaction, so it needs no savepoint."""
     tx = Tx(connection, caller=work.caller, seal=work.seal, shared=shared)
     work.outcome = work.error = None
     work.outcome = run(tx)
@@ -281,13 +281,13 @@ def _alone(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared
 
 def _in_savepoint(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared: dict[str, Any]) -> bool:
     tx = Tx(connection, caller=work.caller, seal=work.seal, shared=shared)
-    work.outcome = work.error = None  # an earlier try in a group that was undone says nothing
+    work.outcome = work.error = None  # discard the result of an earlier attempt that was rolled back
     connection.exec_driver_sql(_MARK)
     try:
         work.outcome = run(tx)
     except DBAPIError:
         raise  # the whole group is tried again one by one
-    except Exception as error:  # noqa: BLE001  carried to the caller, who awaits it
+    except Exception as error:  # noqa: BLE001  passed to the caller, who awaits it
         work.error = _translate(error)
         connection.exec_driver_sql(_BACK)
         shared.clear()
@@ -311,7 +311,7 @@ def is_query_error(error: BaseException) -> bool:
 
 
 def _is_unstorable(error: BaseException) -> bool:
-    """Check if a value is at fault: PostgreSQL names it, SQLite's driver and the writer of JSON cannot take it."""
+    """Check whether an error is caused by a value that PostgreSQL, SQLite's driver or the JSON encoder rejects."""
     if isinstance(error, StatementError) and not isinstance(error, DBAPIError):
         return isinstance(error.orig, ValueError | OverflowError | RecursionError)
     return isinstance(error, DataError | UnicodeError | OverflowError)
@@ -359,7 +359,7 @@ def _engine(url: str, *, pool_size: int, query_only: bool = False) -> Engine:
 
     @event.listens_for(engine, "connect")
     def configure(connection: Any, _record: Any) -> None:
-        # SQLAlchemy sends BEGIN itself (below); the driver's own habit of delaying it would break savepoints.
+        # SQLAlchemy sends BEGIN itself (below); the driver's deferred BEGIN would break savepoints.
         connection.isolation_level = None
         for pragma in ("journal_mode=WAL", "foreign_keys=ON", "busy_timeout=10000"):
             connection.execute(f"PRAGMA {pragma}")
@@ -378,5 +378,5 @@ def _engine(url: str, *, pool_size: int, query_only: bool = False) -> Engine:
 
 
 def ping(tx: Tx) -> None:
-    """Ask the database for nothing."""
+    """Send a trivial query."""
     tx.connection.execute(select(literal(1))).scalar_one()

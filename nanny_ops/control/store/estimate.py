@@ -14,7 +14,7 @@ def longest(
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
     target = case((operations.c.vmid.is_(None), "host:" + agents.c.id), else_=operations.c.target)
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == kind) & (operations.c.created_at >= since)
-    # A run that had nothing to do says nothing about one that has.
+    # A run that had nothing to do does not predict the duration of others.
     chosen &= (operations.c.outcome == Outcome.OK.value) & (operations.c.finished_at >= operations.c.started_at)
     if agent_id:
         chosen &= operations.c.agent_id == agent_id

@@ -1,7 +1,7 @@
 """The event log, written in the transaction of the change that it reports.
 
-``events`` is for agents and for the fleet's listeners and is dropped by age. ``order_events`` is for everybody who
-follows an order, and goes with the order.
+``events`` is for agents and for the fleet's listeners and is dropped by age. ``order_events`` is for the followers of
+an order, and is deleted with the order.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -33,7 +33,7 @@ CHANGED = (
     .order_by(order_events.c.seq)
     .limit(bindparam("most"))
 )
-#: Bytes of output that one event is about at most.
+#: Maximum bytes of output per event.
 PIECE = 32 * 1024
 
 
@@ -55,7 +55,7 @@ class OrderEvent:
     """An event of an order.
 
     ``type`` is status, step or playbook; stdout and stderr say by ``offset`` and ``size`` which part of the output file
-    has come, and a size of None means the rest of it.
+    has arrived, and a size of None means the rest of it.
     """
 
     seq: int
@@ -66,7 +66,7 @@ class OrderEvent:
 
 
 class Order(Protocol):
-    """Whatever events can be about."""
+    """Anything that order events can refer to."""
 
     @property
     def id(self) -> str:
@@ -85,7 +85,7 @@ def log(tx: Tx, *, team_id: str, topic: str, subject: str, kind: str, payload: d
 
 
 def emit(tx: Tx, order: Order, type_: str, data: Mapping[str, Any], at: int) -> None:
-    """Append an event of an order; whoever follows it is woken after the commit."""
+    """Append an event of an order; its followers are woken after the commit."""
     emit_all(tx, order, [(type_, data)], at)
 
 
@@ -100,9 +100,9 @@ def emit_all(tx: Tx, order: Order, found: Iterable[tuple[str, Mapping[str, Any]]
 
 
 def emit_output(tx: Tx, order: Order, stream: str, size: int, at: int, *, earlier: int = 0) -> None:
-    """Append events for what an output file has beyond the last event about it.
+    """Append events for the part of an output file after the last event about it.
 
-    Where that was about the rest of the file, it ends with the ``earlier`` bytes that there were then.
+    If that event covered the rest of the file, it ends at the ``earlier`` bytes that the file had then.
     """
     seq, offset, known = _last_output(tx, order, stream)
     if known is None:
@@ -115,7 +115,7 @@ def emit_output(tx: Tx, order: Order, stream: str, size: int, at: int, *, earlie
 
 
 def emit_rest_of_outputs(tx: Tx, order: Order, at: int) -> None:
-    """Append events for all that the output files have beyond the last events about them, however much that is."""
+    """Append events for the parts of the output files after the last events about them, whatever their size."""
     last = {stream: _last_output(tx, order, stream) for stream in ("stdout", "stderr")}
     rest = [
         (stream, {"offset": begin + size, "size": None})
@@ -134,14 +134,14 @@ def _last_output(tx: Tx, order: Order, stream: str) -> tuple[int, int, int | Non
 
 
 def _begin(tx: Tx) -> None:
-    """Have listeners woken after the commit, in other control planes of the same database too."""
+    """Wake listeners after the commit, also in other control planes of the same database."""
     if not tx.logged and tx.connection.dialect.name == "postgresql":
         tx.connection.execute(_BEGIN, {"lock": LOG_LOCK, "channel": CHANNEL, "process": PROCESS})
     tx.logged = True
 
 
 def notify_others(tx: Tx) -> None:
-    """Have listeners in other control planes of the same database woken after the commit, though no event is logged."""
+    """Wake listeners in other control planes of the same database after the commit, without logging an event."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(_NOTIFY, {"channel": CHANNEL, "process": PROCESS})
 
@@ -149,7 +149,7 @@ def notify_others(tx: Tx) -> None:
 def after(
     tx: Tx, seq: int, limit: int, subject: str | None = None, subjects: Collection[str] | None = None
 ) -> list[Event]:
-    """Return events behind ``seq`` in order, of one subject, of several or of all."""
+    """Return events after ``seq`` in order, of one subject, of several or of all."""
     query = BEHIND if subject is None else BEHIND_OF
     if subjects is not None:
         query = query.where(events.c.subject.in_(subjects))
@@ -157,13 +157,13 @@ def after(
 
 
 def of_order(tx: Tx, order_id: str, seq: int, limit: int, *, type_: str = "") -> list[OrderEvent]:
-    """Return events of an order behind ``seq`` in order, of one type or of all."""
+    """Return events of an order after ``seq`` in order, of one type or of all."""
     chosen = order_events.c.order_id == order_id
     return _of_orders(tx, chosen & (order_events.c.type == type_) if type_ else chosen, seq, limit)
 
 
 def of_batch(tx: Tx, batch_id: str, seq: int, limit: int) -> list[OrderEvent]:
-    """Return events of all orders of a batch behind ``seq`` in order."""
+    """Return events of all orders of a batch after ``seq`` in order."""
     mine = select(operations.c.id).where(operations.c.batch_id == batch_id)
     return _of_orders(tx, order_events.c.order_id.in_(mine), seq, limit)
 
@@ -175,13 +175,13 @@ def _of_orders(tx: Tx, chosen: ColumnElement[bool], seq: int, limit: int) -> lis
 
 
 def count_of_order(tx: Tx, order_id: str, seq: int, type_: str) -> int:
-    """Return how many events of a type an order has behind ``seq``."""
+    """Return how many events of a type an order has after ``seq``."""
     mine = (order_events.c.order_id == order_id) & (order_events.c.seq > seq) & (order_events.c.type == type_)
     return tx.connection.execute(select(func.count()).select_from(order_events).where(mine)).scalar_one()
 
 
 def changed_orders(tx: Tx, seq: int, limit: int) -> list[tuple[int, str, str | None]]:
-    """Return which orders have events behind ``seq``: position, order, and its batch or for a run its owner."""
+    """Return which orders have events after ``seq``: position, order, and its batch or for a run its owner."""
     return [(row[0], row[1], row[2]) for row in tx.connection.execute(CHANGED, {"seq": seq, "most": limit})]
 
 
@@ -206,8 +206,8 @@ def page(
         chosen &= events.c.kind.in_(kinds)
     if about:
         chosen &= events.c.object == about
-    # The payloads of the page alone are read: an index finds and counts the others.
-    # Rare kinds would be looked for among all events, were these read in the order of seq: a sum has no index.
+    # Only the page's payloads are read; an index finds and counts the rest. Ordering by an expression keeps the
+    # database from scanning all events by seq for a rare kind.
     order = events.c.seq + 0 if kinds and not about else events.c.seq
     newest = select(events.c.seq).where(chosen).order_by(order.desc()).limit(limit).offset(offset)
     rows = tx.connection.execute(select(*COLUMNS).where(events.c.seq.in_(newest)).order_by(events.c.seq.desc()))

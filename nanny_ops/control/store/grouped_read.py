@@ -9,7 +9,7 @@ from nanny_ops.errors import Unavailable
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
-#: Keys of one read at most; each is a parameter of a statement.
+#: Maximum keys per read; each is a parameter of a statement.
 GROUP = 200
 
 
@@ -41,7 +41,7 @@ class GroupedRead(Generic[Key, Value]):
     async def _read(self, group: Sequence[tuple[Key, asyncio.Future[Value]]]) -> None:
         try:
             values = await self._database.read(lambda tx: self._read_all(tx, [key for key, _ in group]))
-        except Exception as error:  # noqa: BLE001  carried to the callers
+        except Exception as error:  # noqa: BLE001  passed to the callers
             for key, future in group:
                 if len(group) > 1 and not isinstance(error, Unavailable):  # a bad key must not fail the others
                     await self._read([(key, future)])

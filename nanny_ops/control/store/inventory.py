@@ -26,7 +26,7 @@ from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
 #: Maximum number of values in a statement, far below the limits of SQLite and PostgreSQL.
 CHUNK = 500
-#: Built once, as each report asks them.
+#: Built once, as each report runs them.
 _SCOPE = select(scopes).where(scopes.c.scope == bindparam("key"))
 _CLUSTER_NAME = select(clusters.c.cluster_name).where(clusters.c.id == bindparam("key"))
 

@@ -1,4 +1,4 @@
-"""Which operation a target is held for, who waits for it, and whose lease has lapsed."""
+"""Which operation holds a target, which ones wait for it, and which leases have lapsed."""
 
 from typing import Any
 
@@ -15,14 +15,14 @@ WAITING = 20
 
 
 def lock_target(tx: Tx, scope: str, target: str) -> None:
-    """Let one process at a time decide who gets a target; within a process the writer does so anyway."""
+    """Serialize the assignment of a target across processes; within a process the writer does so anyway."""
     if tx.connection.dialect.name == "postgresql":
         key = {"key": f"target {scope} {target}"}
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), key)
 
 
 def scope_of(tx: Tx, agent_id: str, vmid: int | None) -> str:
-    """Return within what a target's name means one thing: for a guest the agent's cluster, else the agent."""
+    """Return the scope in which a target's name is unique: for a guest the agent's cluster, otherwise the agent."""
     cluster = select(agents.c.cluster_pk).where(agents.c.id == agent_id)
     return (tx.connection.execute(cluster).scalar() if vmid is not None else None) or agent_id
 
@@ -42,7 +42,7 @@ def waiting(tx: Tx, scope: str, target: str, now: int, asked_since: int) -> list
 
 
 def lapsed(tx: Tx, now: int, limit: int) -> list[Operation]:
-    """Return running operations whose lease has lapsed and of which that is not noted yet."""
+    """Return running operations whose lease has lapsed and that are not marked yet."""
     chosen = (operations.c.status == Status.RUNNING) & (operations.c.lease_until <= now)
     chosen &= operations.c.silent_at.is_(None)
     first = select(operations).where(chosen).order_by(operations.c.lease_until).limit(limit)

@@ -13,7 +13,7 @@ from nanny_ops.protocol.operation import OPEN, AnyKind
 
 #: The expiry of orders that do not expire: the year 9999.
 NEVER = 253_370_764_800_000_000
-#: What ids begin with, for kinds where that is not their name.
+#: Prefixes of ids, for kinds where that is not their name.
 ID_PREFIXES = {"generation": "gen", "synthetic": "synth", "investigation": "inv", "playbook": "run"}
 #: Built once: on the path of every order the building of a statement costs more than its execution.
 ADD = insert(operations)
@@ -110,7 +110,7 @@ def open_patches(tx: Tx, team_id: str) -> list[Operation]:
 
 
 def by_request_key(tx: Tx, key: str, since: int) -> Operation | None:
-    """Find the newest operation that was requested with this key since an instant; holds others with the key back."""
+    """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
     chosen = (operations.c.request_key == key) & (operations.c.created_at >= since)
@@ -123,7 +123,7 @@ def page(
 ) -> tuple[list[Operation], int]:
     """Return a page of one kind or of all, newest first, and how many there are.
 
-    Filters are columns, or ``mode`` of the request, that must equal a value; of an ``id`` the beginning is enough.
+    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
     """
     chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
     if kind is not None:

@@ -1,4 +1,4 @@
-"""Orders over time: those of a target, failures that still stand, and counts."""
+"""Orders over time: those of a target, unresolved failures, and counts."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -42,7 +42,7 @@ class Filter:
 
 def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[Operation], int]:
     """Return a page, newest first, and how many there are."""
-    # A sum has no index: few orders are found faster by agent or status than by reading all in the order of time.
+    # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
     created = operations.c.created_at + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
     newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
     found = [Operation(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]

@@ -1,8 +1,8 @@
-"""What scripts printed: files in the data directory, apart from the database because of their size.
+"""Output of scripts: files in the data directory, apart from the database because of their size.
 
-``results/<operation>/<receipt>/{stdout,stderr}`` holds a delivered result, named by its own checksum, so that the
-same result is the same directory. ``results/<operation>/{stdout,stderr}.part`` grow while a script runs. What is being
-received lies below ``incoming``, on the same file system.
+``results/<operation>/<receipt>/{stdout,stderr}`` holds a delivered result, named by its own checksum, so that the same
+result is the same directory. ``results/<operation>/{stdout,stderr}.part`` grow while a script runs. Uploads in progress
+are in ``incoming``, on the same file system.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ from nanny_ops.protocol.redaction import LONGEST_LINE, Redactor, masked
 
 Stream = Literal["stdout", "stderr"]
 STREAMS: tuple[Stream, ...] = ("stdout", "stderr")
-#: Bytes of one stream that are kept while a script runs; the result brings all of it.
+#: Bytes of one stream that are kept while a script runs; the result contains all of it.
 LIVE_CAP = 4 * 1024 * 1024
 #: Seconds after which an agent tries again when the disk of the control plane is full.
 DISK_RETRY = 60
@@ -52,7 +52,7 @@ class Incoming:
         self._sums[stream].update(data)
 
     def tail(self, stream: Stream, size: int) -> bytes:
-        """Return the last bytes of what has come of one stream. Raises Unavailable."""
+        """Return the last bytes received of one stream. Raises Unavailable."""
         self._put(stream, self._redactors[stream].flush())
         if stream not in self._files:
             return b""
@@ -62,7 +62,7 @@ class Incoming:
             return file.read()
 
     def keep(self, metadata: bytes) -> str:
-        """Bring everything to disk under its final name and return the receipt. Raises Unavailable."""
+        """Sync all files to disk under their final names, and return the receipt. Raises Unavailable."""
         for stream in STREAMS:
             self._put(stream, self._redactors[stream].flush())
         sums = [self._sums[stream].digest() for stream in STREAMS]
@@ -96,7 +96,7 @@ class Outputs:
     """The outputs of all operations."""
 
     def __init__(self, data_dir: Path) -> None:
-        """Look below the data directory; nothing is made yet."""
+        """Use the data directory; nothing is created yet."""
         self._root = data_dir / "results"
         self._waiting = data_dir / "incoming"
 
@@ -105,9 +105,9 @@ class Outputs:
         return Incoming(self._root / operation_id, self._waiting)
 
     def sweep(self, before: float) -> int:
-        """Remove what a killed process was receiving, if it has lain still since ``before`` (seconds of the epoch).
+        """Remove uploads of killed processes that are unchanged since ``before`` (seconds since the epoch).
 
-        Return how many results that were. Raises Unavailable.
+        Return their number. Raises Unavailable.
         """
         with _storage():
             if not self._waiting.is_dir():
@@ -127,17 +127,17 @@ class Outputs:
             shutil.rmtree(self._root / operation_id)
 
     def settle(self, operation_id: str) -> None:
-        """Remove what grew while the script ran; the result has it all."""
+        """Remove the partial output of a run; the result contains all of it."""
         for stream in STREAMS:
             self._part(operation_id, stream).unlink(missing_ok=True)
 
     def append(self, operation_id: str, stream: Stream, offset: int, data: bytes) -> int:
-        """Put a piece of a running script's output at its place and return the bytes held.
+        """Write a chunk of a running script's output at its offset and return the bytes stored.
 
-        A piece that is there already changes nothing; another one at the same place replaces what was behind it.
-        Secrets become stars, those too of which the first half came with the piece before.
+        A repeated chunk changes nothing; a different one at the same offset replaces everything from there on. Secrets
+        are masked, also those that begin in the previous chunk.
 
-        Raises Conflict for a piece that leaves a gap, with the offset to go on from, and Unavailable.
+        Raises Conflict, with the offset to resume from, for a chunk that leaves a gap, and Unavailable.
         """
         part = self._part(operation_id, stream)
         with _storage():
@@ -145,7 +145,7 @@ class Outputs:
             with part.open("a+b") as file:
                 size = file.seek(0, os.SEEK_END)
                 if size < offset < LIVE_CAP:
-                    raise Conflict(f"There is a gap; go on at byte {size}.", expected=size)
+                    raise Conflict(f"There is a gap; resume at byte {size}.", expected=size)
                 data = data[: max(0, LIVE_CAP - offset)]
                 start, begun = _line_before(file, min(offset, size))
                 data = masked(begun + data)
@@ -167,7 +167,7 @@ class Outputs:
         try:
             file = self.find(operation_id, receipt, stream)
             return None if file is None else file.open("rb")
-        except FileNotFoundError:  # the result has just taken its place
+        except FileNotFoundError:  # the result has just replaced it
             return None
 
     def sizes(self, operation_id: str, receipt: str | None = None) -> dict[Stream, int]:
@@ -176,9 +176,9 @@ class Outputs:
         return {stream: 0 if file is None else file.stat().st_size for stream, file in files.items()}
 
     def settled(self, operation_id: str, stream: Stream) -> int:
-        """Return how many bytes of an output that grows stay as they are.
+        """Return how many bytes of a growing output are final.
 
-        That is up to the end of a line, or to what no later piece can make a part of a secret.
+        That is up to the end of a line, or as far as no later chunk can turn them into part of a secret.
         """
         with self._part(operation_id, stream).open("rb") as file:
             size = file.seek(0, os.SEEK_END)
@@ -214,7 +214,7 @@ def _sync(directory: Path) -> None:
 
 
 def _line_before(file: BinaryIO, place: int) -> tuple[int, bytes]:
-    """Return where the line begins that has not ended before a place, and its bytes up to there."""
+    """Return the start of the line that contains an offset, and its bytes up to that offset."""
     start = max(0, place - LONGEST_LINE)
     file.seek(start)
     before = file.read(place - start)
@@ -223,7 +223,7 @@ def _line_before(file: BinaryIO, place: int) -> tuple[int, bytes]:
 
 
 def read_text(file: BinaryIO, offset: int, size: int) -> tuple[int, bytes]:
-    """Return a part of an output and where it begins; a character that is cut goes with the part in which it begins."""
+    """Return a part of an output and its offset; a split character belongs to the part in which it begins."""
     before = min(offset, 3)
     file.seek(offset - before)
     found = file.read(before + size + 3)

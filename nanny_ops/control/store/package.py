@@ -120,7 +120,7 @@ def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
 
     An existing guest is included even if only a revoked agent reported it, since it may still have the package.
     """
-    # The number is taken out of the target, so that the guest is found by its index.
+    # The VMID is extracted from the target, so that the guest is found by its index.
     vmid = case(
         *(
             (packages.c.target.startswith(prefix), cast(func.substr(packages.c.target, len(prefix) + 1), Integer))

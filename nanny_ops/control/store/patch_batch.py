@@ -16,7 +16,7 @@ from nanny_ops.protocol.operation import OPEN
 
 @dataclass(frozen=True)
 class Batch:
-    """Orders that were placed together; ``skipped`` holds what was left out."""
+    """Orders that were placed together; ``skipped`` holds the skipped targets."""
 
     id: str
     team_id: str
@@ -41,7 +41,7 @@ def get(tx: Tx, key: str, teams: Collection[str]) -> Batch | None:
 
 
 def by_request_key(tx: Tx, key: str, since: int) -> Batch | None:
-    """Find the newest batch that was requested with this key since an instant; holds others with the key back."""
+    """Find the newest batch with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
     chosen = (rows.c.request_key == key) & (rows.c.created_at >= since)
@@ -66,7 +66,7 @@ def orders(tx: Tx, batch_id: str) -> list[Operation]:
 
 
 def open_orders(tx: Tx, batch_id: str, limit: int) -> list[Operation]:
-    """Return a batch's orders that have not ended, oldest first, and keep others from deciding about them."""
+    """Return and lock a batch's open orders, oldest first."""
     mine = select(operations).where((operations.c.batch_id == batch_id) & operations.c.status.in_(OPEN))
     oldest = mine.order_by(operations.c.created_at, operations.c.id).limit(limit)
     return [Operation(**row._mapping) for row in tx.connection.execute(tx.held(oldest))]
@@ -83,13 +83,13 @@ def summaries(tx: Tx, ids: Collection[str]) -> dict[str, list[tuple[str, str | N
 
 
 def holds_targets(tx: Tx, key: str, now: int) -> bool:
-    """Return whether an order of a batch keeps its target from others."""
+    """Return whether an order of a batch holds its target."""
     held = (operations.c.batch_id == key) & (operations.c.held_until > now)
     return tx.connection.execute(select(operations.c.id).where(held).limit(1)).first() is not None
 
 
 def cancel(tx: Tx, key: str, now: int) -> None:
-    """Note that a batch was taken back."""
+    """Mark a batch as cancelled."""
     tx.connection.execute(update(rows).where(rows.c.id == key).values(cancelled_at=now))
 
 

@@ -1,4 +1,4 @@
-"""Packages to review: those that wait on a target, and those of all orders of a batch."""
+"""Packages to review: the pending updates of a target, and those of all orders of a batch."""
 
 from collections.abc import Collection
 from typing import Any, NamedTuple
@@ -41,7 +41,7 @@ def changes(tx: Tx, batch_id: str) -> list[SharedChange]:
 
 
 def left(tx: Tx, order_ids: Collection[str]) -> dict[str, list[dict[str, Any]]]:
-    """Return the packages that each of these orders has left."""
+    """Return the packages that each of these orders has skipped."""
     query = select(patch_reports.c.operation_id, patch_reports.c.body["left"])
     rows = tx.connection.execute(query.where(patch_reports.c.operation_id.in_(order_ids)))
     return {order_id: found or [] for order_id, found in rows}

@@ -1,4 +1,4 @@
-"""Tables around patch orders: batches, held packages, nodes that rest, upkeep of targets, events of orders."""
+"""Tables around patch orders: batches, held packages, paused nodes, patch status, events of orders."""
 
 from sqlalchemy import JSON, Column, ForeignKey, Index, Integer, String, Table, Text
 
@@ -22,7 +22,7 @@ patch_batches = Table(
     Index("ix_patch_batches_team_id_created_at", "team_id", "created_at"),
 )
 
-#: Packages that stay as they are. ``object`` is a tag, an agent's id or our id of a guest, as ``scope`` says.
+#: Packages that are held back. ``object`` is a tag, an agent's id or our id of a guest, as ``scope`` says.
 package_exceptions = Table(
     "package_exceptions",
     metadata,
@@ -38,7 +38,7 @@ package_exceptions = Table(
     Index("ix_package_exceptions_team_id_scope", "team_id", "scope"),
 )
 
-#: Technical failures of an agent in a row, the instant of the last, and since when the node rests.
+#: Technical failures of an agent in a row, the instant of the last, and since when the node is paused.
 breakers = Table(
     "breakers",
     metadata,
@@ -50,7 +50,8 @@ breakers = Table(
     *instants("opened_at"),
 )
 
-#: One row for each host and guest that somebody has tried to look at; ``scope`` is a cluster or a standalone agent.
+#: One row for each host and guest that was ever scanned, successfully or not; ``scope`` is a cluster or a standalone
+#: agent.
 upkeep = Table(
     "upkeep",
     metadata,
@@ -66,8 +67,8 @@ upkeep = Table(
     Index("ix_upkeep_team_id", "team_id"),
 )
 
-#: What happens to an order, for everybody who follows it; kept as long as the order. ``seq`` counts
-#: over all orders, so that one number is a position in a batch too.
+#: Events of an order, for its followers; kept as long as the order. ``seq`` counts over all orders, so that one number
+#: is a position in a batch too.
 order_events = Table(
     "order_events",
     metadata,

@@ -5,7 +5,7 @@ from sqlalchemy import JSON, Boolean, Column, Index, Integer, String, Table
 from nanny_ops.control.store.columns import Id, Instant, metadata
 from nanny_ops.control.store.columns import team as team_column
 
-#: ``body`` holds the recap and the tasks, which only travel through.
+#: ``body`` holds the recap and the tasks, which are never queried.
 play_reports = Table(
     "play_reports",
     metadata,

@@ -48,7 +48,7 @@ def get_last(tx: Tx, agent_id: str, teams: Collection[str]) -> ReportedPolicy | 
 
 
 def read_ahead(tx: Tx, agent_ids: Collection[str]) -> None:
-    """Have :func:`get_last` know the policies of these agents without a query for each."""
+    """Prefetch the policies of these agents for :func:`get_last`."""
     rows = tx.connection.execute(select(agent_policies).where(agent_policies.c.agent_id.in_(agent_ids))).all()
     tx.read_ahead({("policy", key): None for key in agent_ids} | {("policy", row.agent_id): row for row in rows})
 

@@ -41,10 +41,10 @@ REPORT_LOCK = 6_102_026
 #: Column that identifies an object within its scope.
 KEYS: tuple[tuple[Table, str], ...] = ((nodes, "name"), (guests, "vmid"))
 
-#: Built once, as each report asks them.
+#: Built once, as each report runs them.
 _CLUSTER_OF = select(agents.c.cluster_pk).where(agents.c.id == bindparam("agent"))
 _GUEST = select(guests).where((guests.c.scope == bindparam("scope")) & (guests.c.vmid == bindparam("vmid")))
-#: The section that a guest of its kind does not have: a line for all guests says nothing of it.
+#: The section that a guest of its kind does not have: a fact about all guests does not apply to it.
 OTHER_KIND = case((guests.c.kind == "lxc", "guest.agent"), else_="guest.addresses")
 
 
@@ -176,7 +176,7 @@ def _adding(table: Table) -> Insert:
 
 @cache
 def _replacing(table: Table) -> Update:
-    """Return the statement that writes a whole row in place of another: built once, as each report runs it."""
+    """Return the statement that replaces a whole row: built once, as each report runs it."""
     changed = update(table).where(table.c.id == bindparam("new_id"))
     return changed.values({column.name: bindparam(f"new_{column.name}") for column in table.c if column.name != "id"})
 

@@ -32,7 +32,7 @@ clusters = Table(
     Column("reported_by", Id, nullable=False),
     Column("created_at", Instant, nullable=False),
     Column("updated_at", Instant, nullable=False),
-    # What agents called it after its root CA was made again.
+    # The ids that agents reported after its root CA was replaced.
     Column("other_ids", JSON, nullable=False),
     UniqueConstraint("team_id", "cluster_id", "cluster_name"),
 )
@@ -53,7 +53,7 @@ nodes = Table(
     Column("reported_by", Id, nullable=False),
     Column("created_at", Instant, nullable=False),
     Column("updated_at", Instant, nullable=False),
-    # Since when ``online`` has its value, since when nobody can say, and when the cluster lost the node for good.
+    # Since when ``online`` has its value, since when it is unknown, and when the node left the cluster.
     Column("state_since", Instant),
     Column("unknown_since", Instant),
     Column("gone_at", Instant),
@@ -80,7 +80,7 @@ guests = Table(
     Column("updated_at", Instant, nullable=False),
     Column("moved_at", Instant),
     Column("gone_at", Instant),
-    # By the agent's clock. ``status`` is the last that was known; it is not known now where ``unknown_since`` is set.
+    # By the agent's clock. ``status`` is the last known one; it is unknown now if ``unknown_since`` is set.
     Column("told_at", Instant),
     Column("state_since", Instant),
     Column("unknown_since", Instant),
@@ -92,7 +92,7 @@ guests = Table(
     Index("ix_guests_team_id_vmid_id", "team_id", "vmid", "id"),
 )
 
-#: Who speaks for a cluster, and what its first complete list of guests named that nobody has described yet.
+#: The reporter of a cluster, and the guests of its first complete list whose bodies were not reported yet.
 scopes = Table(
     "scopes",
     metadata,
@@ -100,7 +100,7 @@ scopes = Table(
     team_column(),
     Column("speaker", Id),
     Column("speaker_until", Instant),
-    # By the speaker's clock: the complete list that was taken last.
+    # By the reporter's clock: the last complete list that was accepted.
     Column("listed_at", Instant),
     Column("undescribed", JSON, nullable=False),
     Column("created_at", Instant, nullable=False),
@@ -117,7 +117,7 @@ reporters = Table(
     Column("at", Instant, nullable=False),
     Column("heard_at", Instant, nullable=False),
     Column("until", Instant, nullable=False),
-    # Since when guests are listed of which the bodies are missing.
+    # Since when guests are listed whose bodies are missing.
     Column("lacking_at", Instant),
     Column("usage", LargeBinary),
 )
@@ -145,7 +145,7 @@ storages = Table(
     Index("ix_storages_team_id_name", "team_id", "name"),
 )
 
-#: Tasks that failed. ``about`` is the guest or whatever it was about; instants by the node's clock.
+#: Tasks that failed. ``about`` is the guest or other object of the task; instants by the node's clock.
 tasks = Table(
     "tasks",
     metadata,
@@ -168,7 +168,7 @@ tasks = Table(
     Index("ix_tasks_created_at", "created_at"),
 )
 
-#: How well each part of a report is known; an empty ``object`` stands for all without a row of their own.
+#: The quality of each part of a report; an empty ``object`` applies to all objects without their own row.
 facts = Table(
     "facts",
     metadata,
@@ -221,8 +221,8 @@ usage_progress = Table(
     Column("done_until", Instant, nullable=False),
 )
 
-#: Snapshots and backups of guests that our orders made, and snapshots that are named as ours. ``target`` as of an
-#: operation; ``state`` is what was last learned, ``reason`` what stands in the way of it.
+#: Snapshots and backups of guests that our orders made, and snapshots with our prefix. ``target`` as of an operation;
+#: ``state`` is the last known state, and ``reason`` explains it.
 snapshots = Table(
     "snapshots",
     metadata,
@@ -242,7 +242,7 @@ snapshots = Table(
     Column("reason", Text, nullable=False),
     Column("removed_by", Id),
     Column("created_at", Instant, nullable=False),
-    # Made and seen by the clock of the node; when it goes by itself.
+    # When it was made and seen, by the node's clock, and when it expires.
     *instants("made_at", "seen_at", "expires_at"),
     UniqueConstraint("scope", "vmid", "kind", "name"),
     Index("ix_snapshots_team_id_made_at", "team_id", "made_at"),

@@ -8,7 +8,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import agents, operations
 from nanny_ops.protocol.operation import OPEN, Status
 
-#: Reboots looked at in one go: bounds the writer's time.
+#: Maximum reboots per call; bounds the writer's time.
 MOST = 200
 
 
@@ -29,18 +29,18 @@ _UNPROVED = (
     .order_by(operations.c.expires_at.desc())
     .limit(MOST)
 )
-#: Built once, as each report of a guest asks it.
+#: Built once, as each report of a guest runs it.
 _OF_SCOPE = _UNPROVED.join(agents, agents.c.id == operations.c.agent_id).where(
     func.coalesce(agents.c.cluster_pk, agents.c.id) == bindparam("scope")
 )
 
 
 def unproved(tx: Tx, since: int, scope: str = "") -> list[Operation]:
-    """Return acknowledged reboots without a proof whose time was over after an instant, or is not over yet.
+    """Return acknowledged reboots without a proof whose deadline is later than an instant.
 
     ``scope`` narrows them down to those of a cluster, or of an agent outside one.
     """
-    if scope:  # not held: a report holds its agent's row by now
+    if scope:  # not locked: a report already locks its agent's row
         rows = tx.connection.execute(_OF_SCOPE, {"since": since, "scope": scope})
     else:
         rows = tx.connection.execute(tx.held(_UNPROVED, pass_over=True), {"since": since})

@@ -14,7 +14,7 @@ from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 Noun = Literal["cluster", "node", "guest", "storage"]
 SECOND = 1_000_000
 TABLES: dict[Noun, Table] = {"cluster": clusters, "node": nodes, "guest": guests, "storage": storages}
-#: Things that one question names.
+#: Maximum number of objects that one query names.
 CHUNK = 500
 
 
@@ -22,7 +22,7 @@ def unheard(table: Table, now: int | ColumnElement[int]) -> ColumnElement[bool]:
     """Return the condition under which no agent reports a cluster, node, guest or storage any more.
 
     An agent reports its own node, and the rest of its cluster while it is the cluster's reporter. That ends
-    when it is revoked or silent, has come to another cluster, or goes on reporting without the cluster's part.
+    when it is revoked or silent, has joined another cluster, or keeps reporting without cluster-wide data.
     """
     reporting, last, place = agents.alias(), reporters.alias(), scopes.alias()
     key = table.c.id if table is clusters else table.c.scope

@@ -1,4 +1,4 @@
-"""Old operations: which may go, and everything that is theirs alone with them."""
+"""Find and delete old operations, with the rows that belong to them."""
 
 from collections.abc import Collection, Iterator
 from typing import Any
@@ -15,9 +15,9 @@ from nanny_ops.control.store.tables import operations, package_changes, patch_re
 from nanny_ops.control.store.thread_tables import runs
 from nanny_ops.protocol.operation import ENDED, OPEN
 
-#: Tables whose rows are an operation's own and go with it; whatever else names an operation keeps it.
+#: Tables whose rows are deleted with their operation; a reference from any other table keeps the operation.
 OWN = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
-#: What columns are called that name an operation without being a key.
+#: Names of columns that refer to an operation without a foreign key.
 NAMING = frozenset({"operation_id", "removed_by"})
 
 
@@ -35,19 +35,19 @@ def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
 
 
 def note_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
-    """Note that what these operations printed is gone."""
+    """Record that the output of these operations was deleted."""
     tx.connection.execute(update(operations).where(operations.c.id.in_(ids)).values(outputs_dropped_at=now))
 
 
 def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
     """Return operations that ended before an instant and to which nothing refers any more, oldest first.
 
-    The orders of a batch go when all of them are old, so that what a batch says of itself stays true. Playbook runs
+    The orders of a batch are deleted when all of them are old, so that its summary stays correct. Playbook runs
     have retention settings of their own.
     """
     other = operations.alias("other")
     young = or_(other.c.finished_at.is_(None), other.c.finished_at >= before, other.c.status.not_in(ENDED))
-    # Not "in ENDED": SQLite would take the index of statuses, which finds every order that ever ended.
+    # Not "in ENDED": SQLite would use the index of statuses, which finds every order that ever ended.
     chosen = operations.c.status.not_in(OPEN) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
     chosen &= or_(operations.c.held_until.is_(None), operations.c.held_until < now)
@@ -61,7 +61,7 @@ def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
 
 
 def drop(tx: Tx, ids: Collection[str]) -> None:
-    """Drop operations with all that is theirs alone."""
+    """Delete operations with the rows that belong to them."""
     for table in OWN:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
     event.forget_orders(tx, ids)
@@ -78,7 +78,7 @@ def drop_batches(tx: Tx, before: int, limit: int) -> int:
 
 
 def _references() -> Iterator[Column[Any]]:
-    """Yield the columns of other tables that name an operation, whether the database knows it as a key or not."""
+    """Yield the columns of other tables that refer to an operation, with or without a foreign key."""
     for table in metadata.tables.values():
         if table not in OWN and table is not operations:
             for column in table.columns:

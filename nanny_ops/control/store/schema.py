@@ -1,6 +1,6 @@
-"""Bring a database to the newest revision.
+"""Migrate a database to the newest revision.
 
-Alembic is loaded only where there is something to do: it takes 10 MiB, and most starts find nothing.
+Alembic is loaded only if there is something to do: it takes 10 MiB, and most starts find nothing.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from alembic.config import Config
 
 MIGRATIONS = Path(__file__).parent / "migrations"
-#: Of all tables: whoever imports the modules of tables has all of them.
+#: The metadata of all tables: importing the table modules registers them.
 METADATA, *_ = (
     clusters.metadata,
     threads,
@@ -65,7 +65,7 @@ def newest() -> str:
 
 
 def current(database: Database) -> str:
-    """Return the revision the database is at, or an empty text for an empty database."""
+    """Return the revision the database is at, or an empty string for an empty database."""
     with database.engine.connect() as connection:
         if not inspect(connection).has_table("alembic_version"):
             return ""
@@ -73,7 +73,7 @@ def current(database: Database) -> str:
 
 
 def knows(revision: str) -> bool:
-    """Return whether this release can bring a database of that revision to its own."""
+    """Return whether this release can migrate a database of that revision."""
     from alembic.script import ScriptDirectory
 
     return any(item.revision == revision for item in ScriptDirectory.from_config(_config()).walk_revisions())

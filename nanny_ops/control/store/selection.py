@@ -1,4 +1,4 @@
-"""What a selection of targets asks the store: who is on which node, and what is known of updates."""
+"""Queries for selecting targets: the agent of each node, and known pending updates."""
 
 from collections.abc import Collection
 from itertools import starmap
@@ -14,7 +14,7 @@ from nanny_ops.control.store.proxmox_tables import guests, nodes, reporters
 from nanny_ops.control.store.tables import agents
 from nanny_ops.control.store.upkeep import Pending
 
-#: What is known of a target that is up to date.
+#: The values of a target that is up to date.
 NONE = Pending(0, 0, 0)
 
 
@@ -40,7 +40,7 @@ class GuestSummary(NamedTuple):
 
 
 def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
-    """Return which agent runs on each node, by scope and the node's name; the one that was heard last."""
+    """Return which agent runs on each node, by scope and the node's name; the most recently seen one."""
     mine = reporters.c.team_id.in_(teams)
     columns = (reporters.c.scope, reporters.c.node, reporters.c.agent_id)
     joined = select(*columns).join(agents, agents.c.id == reporters.c.agent_id).where(agents.c.status != "revoked")
@@ -55,7 +55,7 @@ def node_addresses(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]
 
 
 def guest_summaries(tx: Tx, teams: Collection[str], *, gone: bool = False) -> list[GuestSummary]:
-    """Return the teams' guests by number; with ``gone`` also those that are not there any more."""
+    """Return the teams' guests by VMID; with ``gone`` also those that no longer exist."""
     columns = [guests.c[name] for name in GuestSummary._fields]
     chosen = guests.c.team_id.in_(teams) & (true() if gone else guests.c.gone_at.is_(None))
     rows = tx.connection.execute(select(*columns).where(chosen).order_by(guests.c.vmid, guests.c.id))
@@ -63,15 +63,15 @@ def guest_summaries(tx: Tx, teams: Collection[str], *, gone: bool = False) -> li
 
 
 def read_guests_ahead(tx: Tx, scope: str, vmids: Collection[int]) -> None:
-    """Have ``proxmox.known_guest`` know these without a query for each."""
+    """Prefetch these guests for ``proxmox.known_guest``."""
     rows = tx.connection.execute(select(guests).where((guests.c.scope == scope) & guests.c.vmid.in_(vmids))).all()
     tx.read_ahead({("guest", scope, guest.vmid): guest for guest in starmap(Guest, rows)})
 
 
 def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
-    """Return how many updates are known by scope and target, named as in ``Upkeep``; what is not known is missing.
+    """Return the number of pending updates by scope and target, named as in ``Upkeep``; unknown targets are omitted.
 
-    Known is what a patch order has looked at, unless its agent was revoked since.
+    A target is known if a patch order has scanned it, unless its agent was revoked since.
     """
     looked = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
     trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")

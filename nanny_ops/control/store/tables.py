@@ -1,4 +1,4 @@
-"""Every table. Instants are UTC microseconds since 1970; JSON columns hold what only travels through."""
+"""Every table. Instants are UTC microseconds since 1970; JSON columns hold data that is never queried."""
 
 from sqlalchemy import (
     JSON,
@@ -25,7 +25,7 @@ teams = Table(
     Column("id", Id, primary_key=True),
     Column("name", String(255), nullable=False, unique=True),
     Column("created_at", Instant, nullable=False),
-    # With which playbooks reach its machines: a line of authorized_keys, and the private half, sealed.
+    # The SSH key for the team's playbooks: a line of authorized_keys, and the encrypted private key.
     Column("ssh_public_key", String(255)),
     Column("ssh_private_key", LargeBinary),
 )
@@ -98,7 +98,7 @@ agents = Table(
     Column("last_seen", Instant),
     Column("revoked_at", Instant),
     Column("tags", JSON, nullable=False, server_default="[]"),
-    # Of an enrolment by token: the attempt it came from, so that a repeated one finds its agent again.
+    # For an enrolment by token: the id of the attempt, so that a retry finds the same agent.
     Column("attempt", String(64)),
     Column("dialect", String(16), nullable=False, server_default="guide"),
     Column("features", JSON, nullable=False, server_default="[]"),
@@ -183,8 +183,8 @@ scripts = Table(
     Column("created_at", Instant, nullable=False),
 )
 
-#: Public keys; ``id`` is made of team and key, so that a key is there once for each team. Without a team it is the
-#: control plane's own and everybody's.
+#: Public keys; ``id`` is made of team and key, so that a key exists once per team. Without a team it is the control
+#: plane's own and visible to all.
 signing_keys = Table(
     "signing_keys",
     metadata,
@@ -199,7 +199,7 @@ signing_keys = Table(
     Column("retired_at", Instant),
 )
 
-#: Which key vouches for which.
+#: Endorsements of one key by another.
 signing_key_endorsements = Table(
     "signing_key_endorsements",
     metadata,
@@ -220,7 +220,7 @@ script_signatures = Table(
 )
 
 #: Releases of the agent; an id names one archive for ever. Its bytes are in numbered pieces, so that every process of a
-#: control plane can hand out any part without reading the whole.
+#: control plane can serve any part without reading the whole.
 releases = Table(
     "releases",
     metadata,
@@ -273,18 +273,18 @@ operations = Table(
     *instants("delivered_at", "started_at", "finished_at"),
     Column("lease_token", Integer, nullable=False),
     Column("claim", String(64)),
-    # Until when the lease lasts; since when its holder is silent; until when the target is nobody else's; when an
-    # order that waits for its target last asked for it.
+    # When the lease expires; since when its holder is silent; until when the target is held; when a waiting order last
+    # asked for its target.
     *instants("lease_until", "silent_at", "held_until", "asked_at"),
-    # When what its script printed was dropped because of its age.
+    # When its output was deleted by retention.
     *instants("outputs_dropped_at"),
     Index("ix_operations_finished_at", "finished_at"),
     Index("ix_operations_outputs", "outputs_dropped_at", "finished_at"),
     Index("ix_operations_held_until", "held_until"),
     Index("ix_operations_asked_at", "asked_at"),
-    # With which others it was placed.
+    # The batch or parent order with which it was placed.
     Column("batch_id", String(64), index=True),
-    # Who repeats a request with the same Idempotency-Key gets the first one's operation.
+    # A request repeated with the same Idempotency-Key returns the first one's operation.
     Column("request_key", String(64)),
     Column("request_digest", String(64)),
     Index("ix_operations_request_key", "request_key"),
@@ -319,7 +319,7 @@ patch_reports = Table(
     Column("body", JSON, nullable=False),
 )
 
-#: Identities that two machines use; without ``until`` it counts for good.
+#: Identities that two machines use; without ``until`` it is permanent.
 duplicates = Table(
     "duplicates",
     metadata,

@@ -72,13 +72,13 @@ def join(tx: Tx, user_id: str, team_id: str, role: str) -> None:
 
 
 def leave(tx: Tx, user_id: str, team_id: str) -> None:
-    """Take a user out of a team, if they are in it."""
+    """Remove a user from a team, if they are in it."""
     mine = (memberships.c.user_id == user_id) & (memberships.c.team_id == team_id)
     tx.connection.execute(delete(memberships).where(mine))
 
 
 def leave_all(tx: Tx, user_id: str) -> None:
-    """Take a user out of every team."""
+    """Remove a user from every team."""
     tx.connection.execute(delete(memberships).where(memberships.c.user_id == user_id))
 
 

@@ -19,34 +19,34 @@ class Tx:
     connection: Connection
     #: True once an event was logged: listeners are woken after the commit.
     logged: bool = False
-    #: On whose behalf it is, and the key that signs the head of the audit's log.
+    #: The actor, and the key that signs the head of the audit log.
     caller: Caller = SYSTEM
     seal: bytes = b""
-    #: True where nothing is decided on what is read, so that nothing is held for it.
+    #: True if no decision depends on what is read, so that no rows are locked.
     only_reads: bool = False
-    #: What one caller has found out and the others of the same commit need not ask again; empty after an undone one.
+    #: A cache shared by the callers of one commit; cleared when a write is rolled back.
     shared: dict[str, Any] = field(default_factory=dict)
-    #: Rows that :meth:`together` holds back, by statement, and what runs after them, by name.
+    #: Rows that :meth:`together` buffers, by statement, and what runs after them, by name.
     _held: "dict[int, tuple[Executable, list[Mapping[str, Any]]]] | None" = None
     _last: dict[str, Callable[[], None]] = field(default_factory=dict)
     _found: dict[Any, Any] = field(default_factory=dict)
 
     def execute(self, statement: Executable, *rows: Mapping[str, Any]) -> None:
-        """Run a statement, built once, that writes each of these rows and whose answer nobody needs."""
+        """Run a prebuilt statement that writes each of these rows and returns nothing."""
         if self._held is not None:
             self._held.setdefault(id(statement), (statement, []))[1].extend(rows)
         elif rows:
             self.connection.execute(statement, rows if len(rows) > 1 else rows[0])
 
     def finish(self, name: str, run: Callable[[], None]) -> None:
-        """Run a step that only its last call matters of: at once, or once at the end of :meth:`together`."""
+        """Run a step of which only the last call matters: immediately, or once at the end of :meth:`together`."""
         if self._held is None:
             run()
         else:
             self._last[name] = run
 
     def found(self, key: tuple[Any, ...], find: Callable[[], T]) -> T:
-        """Return what was found for a key, and look for it only once where nothing changes it meanwhile."""
+        """Return the value for a key; it is cached in read-only transactions and within :meth:`together`."""
         if self._held is None and not self.only_reads:
             return find()
         if key not in self._found:
@@ -54,14 +54,14 @@ class Tx:
         return cast("T", self._found[key])
 
     def read_ahead(self, found: Mapping[tuple[Any, ...], Any]) -> None:
-        """Have :meth:`found` return these: one query for many keys costs as much as one for each of them."""
+        """Prefill the cache of :meth:`found`: one query for many keys costs as much as one for a single key."""
         self._found.update(found)
 
     @contextmanager
     def together(self) -> Iterator[None]:
         """Write the rows of many orders with one statement for each table, after the last of them.
 
-        What is written within is not read within.
+        Reads inside the block do not see these rows.
         """
         self._held = {}
         try:
@@ -80,9 +80,9 @@ class Tx:
             self.connection.execute(select(func.pg_advisory_xact_lock(func.hashtextextended(key, 0))))
 
     def held(self, query: "Select[Any]", *, pass_over: bool = False, of: Table | None = None) -> "Select[Any]":
-        """Have a query's rows held until the commit: what another process decides about them waits, or passes over.
+        """Lock a query's rows until the commit: other processes wait for them, or skip them.
 
-        ``of`` holds the rows of one table of a join. Nothing but PostgreSQL needs it; SQLite has one writer.
+        ``of`` locks the rows of one table of a join. Only PostgreSQL needs this; SQLite has one writer.
         """
         return query if self.only_reads else query.with_for_update(skip_locked=pass_over, of=of)
 
@@ -93,7 +93,7 @@ def has_prefix(column: ColumnElement[str], kind: str, typed: str) -> ColumnEleme
 
 
 def total_of(tx: Tx, table: Table, chosen: ColumnElement[bool], found: int, limit: int, offset: int) -> int:
-    """Return how many rows fulfil a condition; they are counted only where the page that was found does not show it."""
+    """Return how many rows match a condition; they are counted only if the page itself does not show the total."""
     if found < limit and (found or not offset):
         return offset + found
     return tx.connection.execute(select(func.count()).select_from(table).where(chosen)).scalar_one()

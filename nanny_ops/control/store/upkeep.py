@@ -1,4 +1,4 @@
-"""What is known of how well targets are kept: when somebody looked, and what was found."""
+"""Patch status of targets: when they were scanned, and the result."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -22,12 +22,12 @@ class Upkeep:
     scope: str
     target: str
     team_id: str
-    #: When all of its packages were last looked at, and by which operation.
+    #: When all of its packages were last scanned, and by which operation.
     looked_at: int | None = None
     operation_id: str | None = None
-    #: Whose agent looked then.
+    #: The agent of that scan.
     agent_id: str | None = None
-    #: When that was last tried, and what came of it where it did not succeed.
+    #: When a scan was last tried, and the reason if it failed.
     tried_at: int | None = None
     trouble: str = ""
     #: The last report; keys of PatchReport.
@@ -36,7 +36,7 @@ class Upkeep:
 
 @dataclass
 class Pending:
-    """How many packages of a target wait: all, those known to be security fixes, those of which that is not known."""
+    """Numbers of a target's pending updates: all, known security updates, and those where that is unknown."""
 
     count: int
     security: int
@@ -44,12 +44,12 @@ class Pending:
 
 
 def find(tx: Tx, scope: str, target: str) -> Upkeep | None:
-    """Return what is known of one target."""
+    """Return the patch status of one target."""
     return tx.found(("upkeep", scope, target), lambda: _find(tx, scope, target))
 
 
 def read_ahead(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]) -> None:
-    """Have :func:`find` know these scopes and targets without a query for each."""
+    """Prefetch these scopes and targets for :func:`find`."""
     known = of_teams(tx, teams, {scope for scope, _ in keys}, {target for _, target in keys})
     tx.read_ahead({("upkeep", *key): known.get(key) for key in keys})
 
@@ -61,14 +61,14 @@ def _find(tx: Tx, scope: str, target: str) -> Upkeep | None:
 
 
 def put(tx: Tx, row: Upkeep) -> None:
-    """Write what is known of one target in place of what was."""
+    """Store the patch status of one target, replacing its row."""
     mine = (upkeep.c.scope == row.scope) & (upkeep.c.target == row.target)
     tx.connection.execute(delete(upkeep).where(mine))
     tx.connection.execute(insert(upkeep).values(**vars(row)))
 
 
 def rescope(tx: Tx, old: str, new: str) -> None:
-    """Bring what is known of one scope's targets into another; of two rows for one target the later look counts."""
+    """Move the rows of one scope into another; if both have a target, the later scan is kept."""
     for row in tx.connection.execute(select(upkeep).where(upkeep.c.scope == old)).all():
         moved = Upkeep(**{**row._mapping, "scope": new})
         there = find(tx, new, moved.target)
@@ -78,7 +78,7 @@ def rescope(tx: Tx, old: str, new: str) -> None:
 
 
 def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
-    """Let what an agent found out in one scope be known in another, unless something is known there."""
+    """Copy the results of an agent's scans from one scope to another, unless that has its own."""
     found = (upkeep.c.scope == old) & (upkeep.c.agent_id == agent_id)
     for row in tx.connection.execute(select(upkeep).where(found)).all():
         if find(tx, new, row.target) is None:
@@ -86,7 +86,7 @@ def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
 
 
 def inherit(tx: Tx, old: str, new: str) -> None:
-    """Let what one agent found out count as another's word, and its host as the other's host."""
+    """Attribute one agent's scans, and its host, to another agent."""
     tx.connection.execute(update(upkeep).where(upkeep.c.agent_id == old).values(agent_id=new))
     for row in tx.connection.execute(select(upkeep).where(upkeep.c.target == f"host:{old}")).all():
         moved = Upkeep(**{**row._mapping, "target": f"host:{new}"})
@@ -98,7 +98,7 @@ def inherit(tx: Tx, old: str, new: str) -> None:
 def of_teams(
     tx: Tx, teams: Collection[str], scopes: Collection[str] | None = None, targets: Collection[str] | None = None
 ) -> dict[tuple[str, str], Upkeep]:
-    """Return what is known in some teams by scope and target: of all, or only of some scopes and targets."""
+    """Return the patch status in some teams by scope and target: of all, or only of some scopes and targets."""
     chosen = upkeep.c.team_id.in_(teams) & _within(upkeep.c.scope, scopes) & _within(upkeep.c.target, targets)
     found = starmap(Upkeep, tx.connection.execute(select(upkeep).where(chosen)).all())
     return {(row.scope, row.target): row for row in found}
@@ -107,7 +107,7 @@ def of_teams(
 def pending(
     tx: Tx, teams: Collection[str], scopes: Collection[str] | None = None, targets: Collection[str] | None = None
 ) -> dict[tuple[str, str], Pending]:
-    """Count the packages that wait in some teams, by scope and target: of all, or only of some scopes and targets.
+    """Count the pending updates in some teams, by scope and target: of all, or only of some scopes and targets.
 
     A host's target is ``host:<agent's id>``, as in :class:`Upkeep`.
     """
@@ -129,7 +129,7 @@ def pending(
         if agent_id not in members:  # revoked
             continue
         key = (members[agent_id], f"host:{agent_id}" if target == "host" else target)
-        if (before := found.get(key)) is not None:  # another agent has looked at the guest as well
+        if (before := found.get(key)) is not None:  # another agent has scanned the guest as well
             counts = [old + new for old, new in zip(vars(before).values(), counts, strict=True)]
         found[key] = Pending(*counts)
     return found

@@ -10,7 +10,7 @@ from nanny_ops.control.store.columns import upsert
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships, revoked_tokens, users
 
-#: Built once, as each new stream and session asks it.
+#: Built once, as each new stream and session runs it.
 REVOKED = select(revoked_tokens.c.jti).where(revoked_tokens.c.jti.in_(bindparam("ids", expanding=True)))
 
 

@@ -16,7 +16,7 @@ CLEAR = delete(wakeups).where(wakeups.c.order_id == bindparam("order"))
 
 
 def add(tx: Tx, order: Order, at: int) -> None:
-    """Have an order advanced at this time."""
+    """Schedule a step of an order at this time."""
     add_by_id(tx, order.id, order.team_id, at)
 
 

@@ -122,7 +122,7 @@ def test_it_is_listed_exported_and_verified_from_the_command_line(audited: Serve
     assert [one["seq"] for one in exported] == list(range(1, len(exported) + 1))
     assert [one["prev"] for one in exported[1:]] == [one["hash"] for one in exported[:-1]]
     held = verify(audited, "--contains", exported[-1]["hash"])
-    assert (held.exit_code, f"{len(exported)} entries hold" in held.output) == (0, True)
+    assert (held.exit_code, f"{len(exported)} entries are valid" in held.output) == (0, True)
     assert verify(audited, "--contains", "0" * 64).exit_code == 1
 
 

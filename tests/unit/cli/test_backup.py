@@ -44,7 +44,7 @@ def test_what_was_there_at_the_backup_is_there_again_with_its_keys(tmp_path: Pat
     add(tmp_path, "second@example.com")
     (tmp_path / "data/secret.key").write_text("0" * 64)
     assert isinstance(db(tmp_path, "restore", str(kept)).exception, SettingsError)
-    assert "is here again" in db(tmp_path, "restore", "--force", str(kept)).output
+    assert "Restored the backup" in db(tmp_path, "restore", "--force", str(kept)).output
     assert people_of(tmp_path) == ["first@example.com"]
     assert (tmp_path / "data/secret.key").read_text() == key
     assert (tmp_path / "data/nanny-ops.db.before-restore").exists()

@@ -42,7 +42,7 @@ def test_the_authority_stays_when_the_certificate_is_made_anew(tmp_path: Path) -
     authority = (tmp_path / "ca.pem").read_bytes()
     assert "for other names" in make(tmp_path, "--name", "b.example.com", "--name", "192.0.2.1").output
     (tmp_path / "key.pem").write_bytes((tmp_path / "ca-key.pem").read_bytes())
-    assert "another one's" in make(tmp_path).output
+    assert "does not match" in make(tmp_path).output
     assert names_of((tmp_path / "cert.pem").read_bytes()) == ["b.example.com", "192.0.2.1"]
     assert (tmp_path / "ca.pem").read_bytes() == authority
 
@@ -68,7 +68,7 @@ def test_a_certificate_that_was_given_earlier_is_replaced(tmp_path: Path) -> Non
 
 
 def test_without_a_name_there_is_none_to_make_one_for(tmp_path: Path) -> None:
-    with pytest.raises(SettingsError, match="say --name"):
+    with pytest.raises(SettingsError, match="give --name"):
         Shelf(tmp_path, "root").renew([], now())
 
 

@@ -21,7 +21,7 @@ def test_in_a_window_columns_that_say_nothing_are_left_out(
     said = capsys.readouterr().out
     assert "2026-01-31 02:00:00  50 %  512 B (50 %)  2 KiB/s" in said
     assert "written" not in said
-    assert "There is more before it" in said
+    assert "Earlier points are omitted" in said
 
 
 def test_programs_get_everything(capsys: pytest.CaptureFixture[str]) -> None:

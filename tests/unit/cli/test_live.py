@@ -104,7 +104,7 @@ def test_who_leaves_is_told_how_to_come_back_and_how_to_cancel() -> None:
     assert left.value.exit_code == 130
     lines = to.getvalue().splitlines()
     assert "(it broke)" in lines[1]
-    assert lines[-1] == "p1 goes on without you. 'AGAIN p1' shows it again; 'CANCEL p1' takes it back."
+    assert lines[-1] == "p1 keeps running. 'AGAIN p1' shows it again; 'CANCEL p1' cancels it."
 
 
 def test_a_line_without_end_is_shown_in_parts() -> None:

@@ -37,7 +37,7 @@ def test_the_keys_are_pinned_for_the_helper(tmp_path: Path) -> None:
     file = tmp_path / "helper" / NAME
     assert [key.key_id for key in PinnedKeys(file).load() or []] == [KEY.key_id]
     assert file.stat().st_mode & 0o777 == 0o600
-    assert "begins nothing" in told(tmp_path)
+    assert "starts no job" in told(tmp_path)
     assert not file.exists()
 
 

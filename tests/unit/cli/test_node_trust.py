@@ -67,10 +67,10 @@ def test_what_cannot_be_done_is_said(machine: Path, capsys: pytest.CaptureFixtur
     assert "begins jobs itself" in capsys.readouterr().err
     (machine / "trusted-keys").write_text("")
     assert run(machine, FIRST.key_id) == 0
-    assert "by no others" in capsys.readouterr().out
+    assert "and no others" in capsys.readouterr().out
     assert not (machine / "helper").exists()
 
 
 def test_an_agent_that_was_told_nothing_says_so(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(tmp_path) == 0
-    assert "told of no keys yet" in capsys.readouterr().out
+    assert "received no keys yet" in capsys.readouterr().out

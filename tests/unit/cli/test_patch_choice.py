@@ -38,7 +38,7 @@ def test_probes(text: str, fields: dict[str, object]) -> None:
 
 @pytest.mark.parametrize("text", ["", "ping:a", "tcp:web", "load:x", "command:'a"])
 def test_what_is_no_probe_is_refused(text: str) -> None:
-    with pytest.raises(SettingsError, match="is no probe"):
+    with pytest.raises(SettingsError, match="is not a probe"):
         choice.probe(text)
 
 

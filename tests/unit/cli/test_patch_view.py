@@ -47,8 +47,8 @@ def test_only_known_failures_come_with_advice(outcome: str) -> None:
     [
         ("ok", None, "Packages changed"),
         ("unhealthy", False, "Packages changed"),
-        ("rolled_back", True, "Packages set back"),
-        ("rollback_failed", True, "Packages set back"),
+        ("rolled_back", True, "Packages rolled back"),
+        ("rollback_failed", True, "Packages rolled back"),
     ],
 )
 def test_packages_that_were_set_back_are_not_told_as_changed(
@@ -61,7 +61,7 @@ def test_packages_that_were_set_back_are_not_told_as_changed(
 
 
 def test_a_snapshot_that_was_removed_protects_nothing(capsys: pytest.CaptureFixture[str]) -> None:
-    gone = "snapshot nanny-1, which is not there any more\n"
+    gone = "snapshot nanny-1, which no longer exists\n"
     states = ((True, False, "snapshot nanny-1\n"), (False, False, gone), (True, True, gone))
     for kept, removed, says in states:
         shield = Protection(kind="snapshot", name="nanny-1", kept=kept, removed_since=removed)
@@ -81,7 +81,7 @@ def test_an_open_order_tells_when_it_lapses_and_what_it_is_narrowed_to() -> None
 def test_a_silent_agent_is_told_with_the_order_it_runs() -> None:
     silent = replace(ORDER, status="running", silent_since="2026-01-31T02:00:02Z")
     assert told(silent)["silent"] == (
-        "nothing was heard of its agent since 2026-01-31 02:00:02 UTC; the script may run on"
+        "its agent has been silent since 2026-01-31 02:00:02 UTC; the script may still be running"
     )
 
 

@@ -29,14 +29,14 @@ def test_ages_are_read_as_hours(text: str, found: int | None) -> None:
 
 @pytest.mark.parametrize("text", ["-1", "1.5h", "a day", "7y"])
 def test_other_texts_are_no_ages(text: str) -> None:
-    with pytest.raises(SettingsError, match="no age"):
+    with pytest.raises(SettingsError, match="not an age"):
         hours(text)
 
 
 def test_what_nobody_knows_is_said() -> None:
     told = summary(ROW)
     assert (told["is there"], told["snapshot"]) == ("nobody knows", "nanny-1")
-    assert told["may be gone back to"]
+    assert told["rollback possible"]
     sure = summary(replace(ROW, there=False, checked_at="2026-01-31T02:00:00Z"))
     assert sure["is there"].startswith("no, as of ")
 

@@ -52,10 +52,10 @@ def test_variables_may_be_yaml(tmp_path: Path, save: str) -> None:
     ("text", "said"),
     [
         ('{"a": 1,\n"b"\n: [}', "line 3: .*neither YAML nor JSON"),
-        ("a: 1\na: 2\n", "'a' is there twice"),
+        ("a: 1\na: 2\n", "'a' is given twice"),
         ("a: b: c\n", "line 1: "),
-        ('{"a": 1, "a": 2}', "'a' is there twice"),
-        ('{"a": NaN}', "NaN is no number"),
+        ('{"a": 1, "a": 2}', "'a' is given twice"),
+        ('{"a": NaN}', "NaN is not a number"),
         ("[1]", "no variables; write"),
     ],
 )

@@ -56,7 +56,7 @@ def test_after_failures_in_a_row_batches_wait_and_single_orders_do_not(plane: Pl
     waiting = batched(plane, 1)
     fail(plane)
     assert not began(plane, waiting, FAR)
-    assert "failed 3 times in a row, last with agent_error: r; it rests until" in plane.row(waiting).reason
+    assert "failed 3 times in a row, last with agent_error: r; it is paused until" in plane.row(waiting).reason
     assert began(plane, plane.place(FAR, "lxc:2"), FAR)
 
 

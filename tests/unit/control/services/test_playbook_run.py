@@ -90,7 +90,7 @@ def test_without_a_check_there_is_a_reason_and_it_is_audited(database: Database,
 def test_what_waits_is_bounded(database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(service, "MOST_WAITING", 1)
     place(database, now, check=True)
-    with pytest.raises(Conflict, match="wait already"):
+    with pytest.raises(Conflict, match="already queued"):
         place(database, now, check=True)
     place(database, now, check=True, home="home-2")
 

@@ -95,7 +95,7 @@ def test_what_is_held_back_since_then_is_left(site: Database, now: datetime) -> 
         Difference(name="vim", shown="9", why="exception", reason="breaks the editor")
     ]
     site.write_now(lambda tx: exceptions.add(tx, PERSON, replace(asked, package="nginx"), now))
-    with pytest.raises(Conflict, match="held back by now"):
+    with pytest.raises(Conflict, match="are now held back"):
         placed(site, now, as_shown=shown.id)
 
 
@@ -121,7 +121,7 @@ def test_a_wrong_dry_run_is_refused(
 def test_a_dry_run_that_shows_nothing_or_has_not_ended_binds_nothing(site: Database, now: datetime) -> None:
     with pytest.raises(Conflict, match="shows no package to upgrade"):
         placed(site, now, as_shown=dry_run(site, now).id)
-    with pytest.raises(Conflict, match="no dry run that has ended well"):
+    with pytest.raises(Conflict, match="not a successful dry run"):
         placed(site, now, as_shown=placed(site, now, mode="dry-run").id)
-    with pytest.raises(Conflict, match="no dry run that has ended well"):
+    with pytest.raises(Conflict, match="not a successful dry run"):
         placed(site, now, as_shown=placed(site, now).id)

@@ -143,7 +143,7 @@ def test_a_heartbeat_is_no_proof_and_nobody_knows_is_said_in_the_end(plane: Plan
     assert plane.state(on_host) == plane.state(inside) == ("expired", "unknown")
     found = plane.database.read_now(lambda tx: store.find(tx, inside.id))
     assert found is not None
-    assert "nobody knows" in service.KIND.to_response(found).explanation
+    assert "it is unknown" in service.KIND.to_response(found).explanation
     plane.tick(30, [guest(10)])  # it began, but after the order's time
     assert plane.state(inside) == ("expired", "unknown")
 

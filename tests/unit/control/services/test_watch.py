@@ -100,7 +100,7 @@ async def test_each_change_is_read_once(site: Site) -> None:
     site.print(placed.id, 0, b"one\ntw")
     assert words(await read(reader)) == ["0 one\n"]
     site.deliver(placed.id, b"one\ntwo", success=False, report=PatchReport(steps=[PREFLIGHT, SCRIPT, PROBE]))
-    reason = "The script ended with exit code 0; its stderr may tell why."
+    reason = "The script ended with exit code 0; its stderr may show why."
     last = await read(reader)
     assert words(last) == [
         "4 two", "2 script failed", "3 probe ok", f"failed script_failed {reason}", "{'script_failed': 1}",

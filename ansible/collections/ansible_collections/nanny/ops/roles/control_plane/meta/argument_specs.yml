@@ -102,10 +102,10 @@ argument_specs:
             type: str
             choices: ["on", "off"]
           patch_rest_failures:
-            description: "Technical failures in a row after which a node rests: its orders of batches wait."
+            description: "Technical failures in a row after which a node is paused: its batch orders wait."
             type: int
           patch_rest_seconds:
-            description: "Seconds that a node rests before one of its orders is tried."
+            description: "Seconds that a node is paused before one of its orders is tried."
             type: int
           backup_keep:
             description: "Number of backups to keep; the oldest are deleted."
