@@ -14,9 +14,11 @@ from pathlib import Path
 
 from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, VerbRefused
 from nanny_ops.machine import atomic_file, boot, boot_marker, pending_start
+from nanny_ops.machine.drain import spare
+from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.pending_start import PendingStart
 from nanny_ops.machine.procedure.journal import Journal
-from nanny_ops.machine.proxmox import power, quorum
+from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
@@ -101,9 +103,9 @@ class RebootRun:
     def _reboot_host(self) -> None:
         if self.job.keep_quorum:
             try:
-                quorum.demand_spare_votes(Pvesh(self.run, self.environ))
-            except ProxmoxError as error:
-                self.problem = f"{error.message} Nothing was started."
+                spare.demand(ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run))
+            except (MachineError, OSError) as error:
+                self.problem = f"{error} Nothing was started."
                 return
         self._begin()
         argv = ["systemctl", "reboot", f"--message=nanny-ops: {_shown(self.job)}"]

@@ -47,7 +47,7 @@ class RebootRecord:
     error_message: str
     #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``.
     target: str = ""
-    #: Whether a node refuses the reboot if its cluster would lose quorum.
+    #: Whether a node refuses the reboot if its cluster would lose quorum, or Ceph cannot spare it.
     keep_quorum: bool = False
     #: Time until which it must have started.
     expires_at: str = ""

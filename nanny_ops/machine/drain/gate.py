@@ -18,15 +18,17 @@ _CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
 
 def read_gates(cluster: ClusterAccess) -> list[Gate]:
     """Judge HA, replication, Ceph, running tasks and this node's services."""
-    gates = []
-    for name, problems in _GATES.items():
-        try:
-            gates.append(gate(name, list(problems(cluster))))
-        except MachineError as error:
-            gates.append(gate(name, [error.message], "unknown"))
-        except ODD as error:
-            gates.append(gate(name, [not_understood(name, error)], "unknown"))
-    return gates
+    return [read_gate(cluster, name) for name in _GATES]
+
+
+def read_gate(cluster: ClusterAccess, name: GateName) -> Gate:
+    """Judge one of these gates."""
+    try:
+        return gate(name, list(_GATES[name](cluster)))
+    except MachineError as error:
+        return gate(name, [error.message], "unknown")
+    except ODD as error:
+        return gate(name, [not_understood(name, error)], "unknown")
 
 
 def ceph_status(cluster: ClusterAccess) -> Row | None:

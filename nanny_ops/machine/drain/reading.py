@@ -8,11 +8,10 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates
+from nanny_ops.machine.drain.spare import read_votes
 from nanny_ops.machine.proxmox.row import Row, Rows, not_understood
-from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, DrainPeer, Votes
+from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, DrainPeer
 
-_VOTES = re.compile(r"^(Expected votes|Total votes|Quorum): +(\d+)", re.MULTILINE)
-_OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
 _DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
 _DEVICE = re.compile(r"(?:hostpci|usb|serial|parallel|dev|virtiofs)\d+|ivshmem")
 _VIRTUAL_DEVICE = re.compile(r"socket|(?:host=)?spice(?:,.*)?")
@@ -31,19 +30,11 @@ def read(cluster: ClusterAccess, also: Collection[int]) -> ClusterReading:
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]
     return ClusterReading(
         node=cluster.node,
-        votes=None if cluster.standalone else parse_votes(cluster.output("pvecm", "status", accept=(0, 2))),
+        votes=read_votes(cluster),
         gates=read_gates(cluster),
         peers=[_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])],
         guests=sorted(_guests(cluster, rows, also), key=lambda guest: guest.vmid),
     )
-
-
-def parse_votes(text: str) -> Votes:
-    """Parse the output of ``pvecm status``. Raises ProxmoxError."""
-    found, own = {name: int(value) for name, value in _VOTES.findall(text)}, _OWN_VOTES.search(text)
-    if len(found) != 3 or own is None:
-        raise ProxmoxError("'pvecm status' shows no votes; is corosync running?")
-    return Votes(expected=found["Expected votes"], total=found["Total votes"], needed=found["Quorum"], own=int(own[1]))
 
 
 def with_config(guest: DrainGuest, config: Row, shared: Collection[str]) -> DrainGuest:

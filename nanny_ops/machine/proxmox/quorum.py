@@ -10,8 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.errors import NoQuorum, ProxmoxError
-from nanny_ops.machine.proxmox.cluster import votes
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox.task import Api
 
 #: Mount point of the cluster file system, and its file about the members.
@@ -40,18 +39,6 @@ def has(api: Api, root: Path = PMXCFS) -> bool:
         return known
     cluster = next((row for row in api.get("cluster/status") if row.get("type") == "cluster"), None)
     return cluster is None or bool(cluster.get("quorate")) or _live(api.get) is True
-
-
-def demand_spare_votes(api: Api) -> None:
-    """Raise NoQuorum unless the other nodes that are online have a majority of all votes. Raises ProxmoxError."""
-    nodes = [row for row in api.get("cluster/status") if row.get("type") == "node"]
-    if len(nodes) == 1:
-        return
-    known = votes(api.get("cluster/config/nodes") or [])
-    total = sum(known.values())
-    left = sum(known.get(row["name"], 0) for row in nodes if row.get("online") and not row.get("local"))
-    if left <= total // 2:
-        raise NoQuorum(f"A reboot would leave {left} of {total} votes, and quorum needs {total // 2 + 1}.")
 
 
 def corrected(

@@ -36,6 +36,7 @@ class Stage:
         job_store.write_order(self.jobs, job)
         Journal(self.directory).note(seal="", began="2026-01-01T12:00:00.000Z")
         self.life, self.obeys, self.says, self.asked = 1, True, "", list[list[str]]()
+        self.votes = ""
 
     def mark(self, _kind: str, vmid: int | None, **_how: Any) -> str:
         """Return a marker that changes with each reboot; a guest that is down has none."""
@@ -46,6 +47,8 @@ class Stage:
         return f"life-{self.life}-{self.programs.orders.count('start')}"
 
     def run(self, argv: list[str], **how: Any) -> Done:
+        if argv[0] == "pvecm":
+            return Done(argv=tuple(argv), exit_code=0, stdout=self.votes.encode(), stderr=b"")
         if argv[0] != "systemctl":
             return self.programs(argv, **how)
         self.asked.append(argv)
@@ -80,14 +83,36 @@ class Stage:
         return [one.vmid for one in pending_start.listing(self.jobs.with_name("starts"))]
 
 
-@pytest.mark.parametrize(("online", "votes", "outcome"), [(1, "1", "ok"), (0, "1", "blocked"), (1, "2", "blocked")])
+@pytest.mark.parametrize(
+    ("nodes", "votes", "reason"),
+    [
+        (3, (3, 3, 2, 1), ""),
+        (3, (3, 2, 2, 1), "would leave 1 of 3 votes"),
+        (3, (4, 4, 3, 2), "would leave 2 of 4 votes"),
+        (2, (3, 3, 2, 1), ""),  # with a QDevice
+        (2, (3, 2, 2, 1), "would leave 1 of 3 votes"),  # whose server is down
+        (3, (5, 3, 3, 1), "would leave 2 of 5 votes"),  # the same with the algorithm lms
+        (3, ("?",) * 4, "is corosync running"),
+        (1, ("?",) * 4, ""),
+    ],
+)
 def test_a_node_counts_the_votes_that_would_be_left(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, online: int, votes: str, outcome: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: int, votes: tuple[object, ...], reason: str
 ) -> None:
-    nodes = [{"name": "a", "local": 1, "quorum_votes": votes}, {"name": "b"}, {"name": "c", "online": online}]
-    monkeypatch.setattr(Pvesh, "get", lambda _api, _path: [{"type": "node", "online": 1, **node} for node in nodes])
+    def get(_api: Pvesh, path: str) -> Any:
+        if "ceph" in path:
+            raise ProxmoxError("No Ceph.", reason="binary not installed: /usr/bin/ceph-mon")
+        return [{"type": "node", "name": f"pve{number}", "online": 1, "local": not number} for number in range(nodes)]
+
+    text = (
+        "Expected votes:   {}\nTotal votes:      {}\nQuorum:           {}\n0x00000001   {}  A,V,NMW 192.0.2.11 (local)"
+    )
+    monkeypatch.setattr(Pvesh, "get", get)
     stage = Stage(tmp_path, job=replace(HOST, keep_quorum=True))
-    assert (stage.carry_out().outcome, bool(stage.asked)) == (outcome, outcome == "ok")
+    stage.votes = text.format(*votes)
+    result = stage.carry_out()
+    assert (result.outcome, bool(stage.asked)) == (("blocked", False) if reason else ("ok", True))
+    assert reason in result.reason
 
 
 def test_a_host_is_asked_once_and_proved_by_another_marker(tmp_path: Path) -> None:

@@ -2,20 +2,12 @@
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve.state.access import Grant
-from nanny_ops.machine.drain.reading import parse_votes, read, with_config
+from nanny_ops.machine.drain.reading import read, with_config
 from nanny_ops.protocol.drain import DrainGuest, Votes
 from tests.unit.machine.drain.node import Node, node
 
 __all__ = ["node"]
-QDEVICE = """Expected votes:   3
-Total votes:      3
-Quorum:           2
-    Nodeid      Votes    Qdevice Name
-0x00000001          1    A,V,NMW 192.0.2.11 (local)
-0x00000000          1            Qdevice
-"""
 
 
 @pytest.mark.parametrize("node", ["8.4", "9.2"], indirect=True)
@@ -35,12 +27,6 @@ def test_a_guest_that_the_token_cannot_see_is_not_overlooked(node: Node) -> None
     result = node.do("check")
     assert (result.outcome, result.reading) == ("blocked", None)
     assert "VM.Audit on /vms/201" in result.reason
-
-
-def test_a_qdevice_counts() -> None:
-    assert parse_votes(QDEVICE) == Votes(expected=3, total=3, needed=2, own=1)
-    with pytest.raises(ProxmoxError, match="is corosync running"):
-        parse_votes("Cannot initialize CMAP service")
 
 
 def test_what_ties_a_guest_to_its_node() -> None:
