@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from nanny_ops.machine import fork_server
-from nanny_ops.machine.supervisor import see_to
+from nanny_ops.machine.supervisor import run_job
 
 
 def own() -> float:
@@ -25,11 +25,11 @@ def main(folder: Path, notes: Path) -> None:
 
     def counted(directory: Path, seal: str, environ: Mapping[str, str], settled: Callable[[int], None]) -> int:
         try:
-            return see_to(directory, seal, environ, settled)
+            return run_job(directory, seal, environ, settled)
         finally:
             (notes / directory.name).write_text(str(own()))
 
-    fork_server.see_to = counted
+    fork_server.run_job = counted
     fork_server.serve(folder, lambda: (notes / "ready").touch(), idle=2.0)
     (notes / "server").write_text(str(own()))
 

@@ -30,7 +30,7 @@ def main() -> int:
                 page.on("dialog", lambda dialog: dialog.accept())
                 page.request.post("/console/sign-in", form={"email": demo.EMAIL, "password": started.stage.password})
                 _patch(page)
-                _look_around(page)
+                _tour(page)
     except NannyError as error:
         sys.exit(f"screenshots: {error}")
     finally:
@@ -50,7 +50,7 @@ def _patch(page: Page) -> None:
     _save(page, "order")
 
 
-def _look_around(page: Page) -> None:
+def _tour(page: Page) -> None:
     _press(page, "Guests", "db1", "Investigate")
     _save(page, "investigation", "#cause-1")
     _press(page, "Overview")

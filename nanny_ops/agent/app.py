@@ -34,7 +34,7 @@ from nanny_ops.agent.subscription import PROXMOX, Notes
 from nanny_ops.agent.tls import make_context
 from nanny_ops.agent.trial import ProcessInfo, watch
 from nanny_ops.agent.trust import Trust
-from nanny_ops.agent.watchdog import Pulse, feed
+from nanny_ops.agent.watchdog import Heartbeats, feed
 from nanny_ops.agent.worker import Worker
 from nanny_ops.errors import IdentityRefused, NannyError, SettingsError, SpoolError
 from nanny_ops.machine import job_store, pending_start, pinned_keys, policy, readiness
@@ -79,7 +79,7 @@ class Dependencies:
     #: Sends a state of :mod:`nanny_ops.machine.readiness` to systemd, which expects one every so many seconds.
     notify: Callable[[str], object] = lambda _word: False
     watchdog: float = 0.0
-    pulse: Pulse = field(default_factory=Pulse)
+    pulse: Heartbeats = field(default_factory=Heartbeats)
     process: ProcessInfo = field(default_factory=ProcessInfo)
 
 
@@ -199,7 +199,7 @@ async def _one_identity(
     static = make_static(settings, dependencies) if static_token(settings) else None
     identity: Tokens | StaticToken | None = static
     try:
-        if static is not None and not static.agent_id and not await _introduced(static, dependencies, stop):
+        if static is not None and not static.agent_id and not await _identified(static, dependencies, stop):
             return
         session = _Session(settings, dependencies, kept, facts, static)
         identity = session.tokens
@@ -227,7 +227,7 @@ def make_static(settings: Settings, dependencies: Dependencies) -> StaticToken:
     )
 
 
-async def _introduced(static: StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> bool:
+async def _identified(static: StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> bool:
     """Look up the agent of a static token, retrying until answered; return False if stopped. Raises IdentityRefused."""
     attempt = 0
     while not stop.is_set():
@@ -270,7 +270,7 @@ class _Session:
         if static is None:
             tokens = Tokens(TokenStore(settings.token_path), anonymous(self._client), dependencies.now, trust.learn)
         else:
-            static.hear(trust.learn)
+            static.on_response(trust.learn)
             tokens = static
         self._client.tokens = self.tokens = tokens
         trust.refresh = self._refresh
@@ -305,7 +305,7 @@ class _Session:
             caught_up=self._worker.resume,
             alive=dependencies.pulse.expect("link", STUCK),
             subscribed=Notes(settings.state_dir, dependencies.now).note,
-            asked=lambda about: self._policy.asked(about, self._scheduler.hasten),
+            asked=lambda about: self._policy.asked(about, self._scheduler.run_now),
         )
         self._pulse, self._ticked = dependencies.pulse, dependencies.pulse.expect("scheduler", STUCK)
         self._scheduler = dependencies.schedule(self._ticks(settings, collectors))

@@ -143,7 +143,7 @@ class ApiClient:
             try:
                 status, headers, answer = await self._authorised(method, url, content, parts, auth=auth)
             except (httpx.HTTPError, TimeoutError, ssl.SSLError, OSError) as error:
-                failure = Unreachable(f"{method} {path}: {_say(error)}")
+                failure = Unreachable(f"{method} {path}: {_describe_error(error)}")
                 failure.__cause__ = error
             else:
                 if 200 <= status < 300:
@@ -175,7 +175,7 @@ class ApiClient:
                     raise await self._unopened(path, response)
                 yield response.aiter_bytes()
         except (httpx.HTTPError, httpx.StreamError, ssl.SSLError) as error:
-            raise Unreachable(f"GET {path}: {_say(error)}") from error
+            raise Unreachable(f"GET {path}: {_describe_error(error)}") from error
 
     @contextlib.asynccontextmanager
     async def download(self, path: str, begin: int) -> AsyncIterator[tuple[int, AsyncIterator[bytes]]]:
@@ -190,7 +190,7 @@ class ApiClient:
                     raise await self._unopened(path, response)
                 yield response.status_code, response.aiter_bytes()
         except (httpx.HTTPError, httpx.StreamError, ssl.SSLError) as error:
-            raise Unreachable(f"GET {path}: {_say(error)}") from error
+            raise Unreachable(f"GET {path}: {_describe_error(error)}") from error
 
     @contextlib.asynccontextmanager
     async def _open(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[httpx.Response]:
@@ -275,7 +275,7 @@ def _bearer(token: str) -> dict[str, str]:
     return {"Authorization": f"Bearer {token}"} if token else {}
 
 
-def _say(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}".rstrip(": ")
 
 

@@ -24,7 +24,7 @@ LEAST, WINDOW = 32 * 1024, timedelta(seconds=60)
 #: Consecutive attempts below that minimum before giving up.
 TRIES = 8
 #: HTTP status for a range that starts at the end of the file.
-NOTHING_THERE = 416
+RANGE_NOT_SATISFIABLE = 416
 #: Bytes of disk space to leave free.
 RESERVE = 32 * 2**20
 
@@ -56,13 +56,13 @@ class Download:
                 await self._sleep(max(retry_after, backoff.delay(empty, self._random)))
             retry_after = 0.0
             try:
-                await self._go_on(url, target, have, size)
+                await self._resume(url, target, have, size)
             except Unreachable as error:
                 problem = error.message
             except (Rejected, ForeignHost) as error:
-                if error.details.get("status") == NOTHING_THERE:
-                    raise _shorter(target, have, size) from error
-                problem, retry_after = self._hopeless(error), error.details.get("retry_after") or 0.0
+                if error.details.get("status") == RANGE_NOT_SATISFIABLE:
+                    raise _too_short(target, have, size) from error
+                problem, retry_after = self._check_retryable(error), error.details.get("retry_after") or 0.0
             except OSError as error:
                 raise Refused(Outcome.DISK_FULL, f"The release cannot be written: {error}") from error
             grown = _size(target)
@@ -72,21 +72,21 @@ class Download:
             raise Refused(Outcome.TIMED_OUT, f"The download stalled after {have} of {size} bytes: {problem}")
         _check(target, sha256)
 
-    def _hopeless(self, error: Rejected | ForeignHost) -> str:
+    def _check_retryable(self, error: Rejected | ForeignHost) -> str:
         """Return why this attempt failed. Raises Refused if a retry would not help."""
         status = error.details.get("status")
         if isinstance(status, int) and backoff.is_retryable(status):
             return error.message
         raise Refused(Outcome.REFUSED, error.message) from error
 
-    async def _go_on(self, url: str, target: Path, have: int, size: int) -> None:
+    async def _resume(self, url: str, target: Path, have: int, size: int) -> None:
         async with self._client.download(url, have) as (status, pieces):
             with target.open("ab") as file:
                 if status == 200:  # the server does not support ranges and starts over
                     have = file.truncate(0)
-                await self._take(file, pieces, have, size)
+                await self._receive(file, pieces, have, size)
 
-    async def _take(self, file: BinaryIO, pieces: AsyncIterator[bytes], have: int, size: int) -> None:
+    async def _receive(self, file: BinaryIO, pieces: AsyncIterator[bytes], have: int, size: int) -> None:
         since, mark = self._now(), have
         async for piece in pieces:
             have += len(piece)
@@ -107,7 +107,7 @@ def _size(target: Path) -> int:
         return 0
 
 
-def _shorter(target: Path, have: int, size: int) -> Refused:
+def _too_short(target: Path, have: int, size: int) -> Refused:
     """Delete an archive that is shorter than announced, and return the error."""
     target.unlink(missing_ok=True)
     sentence = f"The archive ends after {have} of the {size} bytes expected; it was not unpacked."

@@ -69,7 +69,7 @@ Post = Callable[[object], Awaitable[Decodable]]
 Learn = Callable[[TokenAnswer], Awaitable[None]]
 
 
-async def unheeded(answer: TokenAnswer) -> None:
+async def ignore_response(answer: TokenAnswer) -> None:
     """Ignore a response."""
     del answer
 
@@ -133,7 +133,7 @@ class TokenStore:
             raise IdentityRefused("The token file names another agent now.")
         return stored
 
-    def rehearse(self) -> None:
+    def check_writable(self) -> None:
         """Check that the file could be written, without writing it. Raises SpoolError."""
         with self._writing():
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -190,7 +190,7 @@ def to_file(answer: TokenAnswer, now: datetime) -> TokenFile:
 class Tokens:
     """The agent's current tokens; concurrent callers share one refresh."""
 
-    def __init__(self, store: TokenStore, post: Post, clock: Clock, learn: Learn = unheeded) -> None:
+    def __init__(self, store: TokenStore, post: Post, clock: Clock, learn: Learn = ignore_response) -> None:
         """Read the token file. Raises NotRegistered, TokenFileBroken."""
         self._store, self._post, self._clock, self._learn = store, post, clock, learn
         self._current = store.load()
@@ -263,7 +263,9 @@ class Tokens:
         return answer
 
 
-async def enrol_with_token(post: Post, claim: RegisterWithToken, clock: Clock, learn: Learn = unheeded) -> TokenFile:
+async def enrol_with_token(
+    post: Post, claim: RegisterWithToken, clock: Clock, learn: Learn = ignore_response
+) -> TokenFile:
     """Return the new identity; ``post`` sends the enrolment token. Raises AccessDenied, Rejected, Unreachable."""
     try:
         answer = (await post(claim)).read(TokenAnswer)
@@ -285,7 +287,7 @@ class DeviceFlow:
         notify: Callable[[str], None],
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]],
-        learn: Learn = unheeded,
+        learn: Learn = ignore_response,
     ) -> None:
         """Store the callbacks that send requests, show the code, sleep, and receive the token response."""
         self._post, self._notify, self._clock, self._sleep, self._learn = post, notify, clock, sleep, learn

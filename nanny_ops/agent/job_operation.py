@@ -20,7 +20,7 @@ POLL = 1.0
 #: Seconds past a job's time limit after which the agent assumes that its supervisor has failed.
 GRACE = 900
 #: Polls after which a job that has not started is abandoned, to be started again.
-PATIENCE = 30
+START_POLLS = 30
 LOST = "The job was interrupted, for example by a restart of the machine; it was not run again."
 NOTHING_LEFT = "The job was started, and nothing on this machine shows how it ended."
 
@@ -119,7 +119,7 @@ class JobOperation(ABC, Generic[R]):
         for attempt in range(int(limit / POLL)):
             if state.phase in _OVER:
                 return _finding(state)
-            if state.phase is JobPhase.READY and attempt > PATIENCE:
+            if state.phase is JobPhase.READY and attempt > START_POLLS:
                 raise MachineError("The job was prepared and did not begin.")
             if not cancelling and session.cancelled.is_set():
                 cancelling = True

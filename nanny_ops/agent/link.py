@@ -108,7 +108,7 @@ class Link:
                 self._failures = 0
                 catching_up = asyncio.create_task(self.pull(), name="pull")
                 async for event in events:
-                    self._take(event)
+                    self._handle(event)
                     self._last_id = reader.last_id
         finally:
             if catching_up is not None:
@@ -134,7 +134,7 @@ class Link:
                 async for event in events:
                     if event.name == "connect":
                         return msgspec.json.decode(event.data, type=Connected)
-                    strange = strange or self._strange(event.name)
+                    strange = strange or self._unexpected_first_event(event.name)
         except TimeoutError:
             raise (
                 Rejected(strange) if strange else Unreachable(f"The stream sent no connect event within {SILENCE} s.")
@@ -143,7 +143,7 @@ class Link:
             raise Rejected(f"The stream's connect event is invalid: {error}") from error
         raise Rejected(strange) if strange else Unreachable("The stream ended before its connect event.")
 
-    def _strange(self, name: str) -> str:
+    def _unexpected_first_event(self, name: str) -> str:
         reason = f"The stream's first event is {name[:64]!r} and not 'connect', so there is nothing to subscribe with."
         log.warning("event=not_subscribed reason=%r action='polling for open orders instead'", reason)
         self._subscribed(reason)
@@ -164,7 +164,7 @@ class Link:
     async def _bind(self, greeting: Connected, channels: Sequence[str]) -> None:
         await self._client.request("POST", PATH, body=Subscribe(clientId=greeting.clientId, subscriptions=[*channels]))
 
-    def _take(self, event: Event) -> None:
+    def _handle(self, event: Event) -> None:
         if event.name == "gap":
             log.warning("event=link_gap data=%.200r action='open orders follow'", event.data)
             return

@@ -43,7 +43,7 @@ class PolicyWatch:
     ) -> None:
         """Store the context, the configured path, and the components to notify of a new policy."""
         self._context, self._named, self._users, self._clock = context, named, users, clock
-        self._mark, _ = _look(context.policy_file)
+        self._mark, _ = _stat(context.policy_file)
         self._hurried, self._reported = asyncio.Event(), False
 
     def refresh(self) -> bool:
@@ -55,7 +55,7 @@ class PolicyWatch:
             path = policy.find(self._named)
         except OSError:  # its directory is not accessible, which says nothing about the policy
             return False
-        mark, changed = _look(path)
+        mark, changed = _stat(path)
         if mark == self._mark or 0 <= self._clock() - changed < SETTLED:
             return False
         self._mark = mark
@@ -78,11 +78,11 @@ class PolicyWatch:
     ) -> Callable[[str, str, dict[str, Any]], None]:
         """Wrap an order receiver so that the policy is reloaded before each order."""
 
-        def take(topic: str, action: str, record: dict[str, Any]) -> None:
+        def submit_with_policy(topic: str, action: str, record: dict[str, Any]) -> None:
             self.refresh()
             submit(topic, action, record)
 
-        return take
+        return submit_with_policy
 
     def asked(self, about: About, hasten: Callable[[str], None]) -> None:
         """Report again at the control plane's request; ``hasten`` runs a collector at once."""
@@ -110,7 +110,7 @@ class PolicyWatch:
 
     async def _settle(self) -> None:
         """Wait until a file that is being written can be read."""
-        mark, changed = _look(self._named or str(policy.DEFAULT_FILE))
+        mark, changed = _stat(self._named or str(policy.DEFAULT_FILE))
         if mark != self._mark:
             await asyncio.sleep(min(SETTLED, max(0.0, changed + SETTLED - self._clock())))
 
@@ -127,7 +127,7 @@ class PolicyWatch:
         self._reported = True
 
 
-def _look(path: str) -> tuple[tuple[str, int, int, int], float]:
+def _stat(path: str) -> tuple[tuple[str, int, int, int], float]:
     """Return a file's change signature and its last change in seconds since the epoch."""
     try:
         found = Path(path).stat() if path else None

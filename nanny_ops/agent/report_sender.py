@@ -33,7 +33,7 @@ class _Made(msgspec.Struct):
     timestamp: str = ""
 
 
-class _PutOff(NamedTuple):
+class _Deferral(NamedTuple):
     """A deferred report and the time until which it is held; a report with other content is not held."""
 
     until: datetime
@@ -54,8 +54,8 @@ class ReportSender:
         """Store the client, the spool and the clock."""
         self._client, self._spool, self._now = client, spool, now
         #: Rate-limited readings: spooled ones by subject, and fresh ones without a subject.
-        self._put_off: dict[str, _PutOff] = {}
-        self._fresh_put_off: _PutOff | None = None
+        self._put_off: dict[str, _Deferral] = {}
+        self._fresh_put_off: _Deferral | None = None
         self._queue: asyncio.Queue[list[Reading]] = asyncio.Queue(QUEUE)
         self._away = False
 
@@ -145,8 +145,8 @@ class ReportSender:
             self._put_off[reading.subject or NO_SUBJECT] = self._refused(reading, error)
         log.info("event=backlog_waits reason=%r", error.message)
 
-    def _refused(self, reading: Reading, error: RateLimited) -> _PutOff:
-        return _PutOff(self._now() + timedelta(seconds=error.details["retry_after"]), hash(reading.body))
+    def _refused(self, reading: Reading, error: RateLimited) -> _Deferral:
+        return _Deferral(self._now() + timedelta(seconds=error.details["retry_after"]), hash(reading.body))
 
     def _is_young(self, reading: Reading) -> bool:
         try:

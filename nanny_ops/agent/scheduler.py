@@ -15,7 +15,7 @@ log = logging.getLogger(__name__)
 #: Maximum jitter of a tick in seconds, so that agents do not all send at the same time.
 JITTER = 2
 #: Seconds between clock checks, and the smallest jump in seconds that causes rescheduling.
-LOOK, JUMP = 10.0, 30.0
+CLOCK_CHECK, JUMP = 10.0, 30.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,7 +37,7 @@ class Ticking(Protocol):
     def stop(self) -> None:
         """Stop ticking; a tick under way is cancelled."""
 
-    def hasten(self, name: str) -> None:
+    def run_now(self, name: str) -> None:
         """Run a tick now instead of at its time."""
 
 
@@ -85,11 +85,11 @@ class Scheduler:
         if self._scheduler.running:
             self._scheduler.shutdown(wait=False)
 
-    def hasten(self, name: str) -> None:
+    def run_now(self, name: str) -> None:
         """Run a tick now instead of at its time."""
         self._scheduler.modify_job(name, next_run_time=self._now())
 
-    def look_at_clock(self) -> bool:
+    def check_clock(self) -> bool:
         """Reschedule all ticks if the clock has jumped since the last check; return whether it has."""
         drift = self._drift()
         jump, self._offset = drift - self._offset, drift
@@ -105,5 +105,5 @@ class Scheduler:
 
     async def _watch(self) -> None:
         while True:
-            await asyncio.sleep(LOOK)
-            self.look_at_clock()
+            await asyncio.sleep(CLOCK_CHECK)
+            self.check_clock()

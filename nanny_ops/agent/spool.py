@@ -195,9 +195,9 @@ class Spool:
             if not _is_damage(error):
                 raise
             reason = str(error)
-        return self._anew(reason)
+        return self._recreate(reason)
 
-    def _anew(self, reason: str) -> sqlite3.Connection:
+    def _recreate(self, reason: str) -> sqlite3.Connection:
         log.error("event=spool_damaged moved_to=%s reason=%r", self._move_aside(), reason)
         return _connect(self.path)
 
@@ -221,7 +221,7 @@ class Spool:
             except sqlite3.DatabaseError as error:
                 if _is_damage(error):
                     self._db.close()
-                    self._db = self._anew(str(error))
+                    self._db = self._recreate(str(error))
                 raise
 
     @contextmanager
@@ -253,14 +253,14 @@ def _connect(path: Path) -> sqlite3.Connection:
         db.execute("PRAGMA journal_size_limit=4194304")
         _check(db)
         db.executescript(_TABLES)
-        _widen(db)
+        _add_columns(db)
     except BaseException:
         db.close()
         raise
     return db
 
 
-def _widen(db: sqlite3.Connection) -> None:
+def _add_columns(db: sqlite3.Connection) -> None:
     there = {row[1] for row in db.execute("PRAGMA table_info(orders)")}
     for name, kind in _ADDED.items():
         if name not in there:

@@ -72,7 +72,7 @@ async def ask(client: ApiClient, token: str) -> AgentIdentity:
         await client.close()
 
 
-async def unheeded(answer: AgentIdentity) -> None:
+async def ignore_response(answer: AgentIdentity) -> None:
     """Ignore a response."""
     del answer
 
@@ -112,7 +112,7 @@ class StaticToken:
         """Read the token with ``read``, and its cached identity from ``kept``. Raises SettingsError."""
         self._read, self._ask, self._kept, self._clock = read, ask, kept, clock
         self._token = read()
-        self._learn: Learn = unheeded
+        self._learn: Learn = ignore_response
         known = recall(kept, self._token)
         self.agent_id = known.agent_id if known is not None else ""
         self._due: datetime | None = None
@@ -131,7 +131,7 @@ class StaticToken:
             return None
         return None if found == self._token else ("", found)
 
-    def hear(self, learn: Learn) -> None:
+    def on_response(self, learn: Learn) -> None:
         """Call ``learn`` with each response, starting with the next use of the token."""
         self._learn, self._due = learn, None
 
@@ -140,7 +140,7 @@ class StaticToken:
         if self._is_due():
             async with self._one:
                 if self._is_due():
-                    await self._look_again()
+                    await self._revalidate()
         return self._token
 
     async def renew(self, stale: str) -> str:
@@ -168,7 +168,7 @@ class StaticToken:
         # Later than it can have been scheduled: the clock was set back.
         return self._due is None or not self._due - ASK_EVERY <= self._clock() < self._due
 
-    async def _look_again(self) -> None:
+    async def _revalidate(self) -> None:
         try:
             await self.identify()
         except IdentityRefused:

@@ -12,7 +12,7 @@ from nanny_ops.machine.update_verbs import ConfirmUpdate, LookUpdate, UpdatePhas
 
 log = logging.getLogger(__name__)
 #: Seconds that a version on trial has to reach the control plane before it starts again.
-PATIENCE = 600.0
+TIMEOUT = 600.0
 #: Seconds between two tries to report that it works.
 AGAIN, TRIES = 15.0, 40
 
@@ -59,7 +59,7 @@ async def watch(
 
 
 async def _in_time(heard: asyncio.Event, sleep: Callable[[float], Awaitable[None]]) -> bool:
-    waits = [asyncio.ensure_future(heard.wait()), asyncio.ensure_future(sleep(PATIENCE))]
+    waits = [asyncio.ensure_future(heard.wait()), asyncio.ensure_future(sleep(TIMEOUT))]
     try:
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
     finally:

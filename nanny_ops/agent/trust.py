@@ -47,7 +47,9 @@ RELEASE = SignedKind("release", "installed", "/api/releases", release_message)
 
 def pin(pinned: PinnedKeys, answer: TokenAnswer, now: datetime) -> None:
     """Trust the keys that came with a new identity and no others. Raises SpoolError."""
-    keys = [key_trust.pinned(key, "enrolment", now) for key in key_trust.sound(answer.signing_keys) if not key.retired]
+    keys = [
+        key_trust.pinned(key, "enrolment", now) for key in key_trust.valid_keys(answer.signing_keys) if not key.retired
+    ]
     if keys:
         pinned.save(keys)
     else:
@@ -85,7 +87,7 @@ class Trust:
         """
         keys, what = self._keys(), resource or SCRIPT
         if keys is None:
-            keys = await self._first_sight(what, script_id)
+            keys = await self._pin_on_first_use(what, script_id)
         if keys is None and resource is None and not self.policy.demands_signatures:
             log.warning("event=script_unsigned script=%s reason='the control plane has named no key'", script_id)
             return []
@@ -136,7 +138,7 @@ class Trust:
         """Pin the keys of an identity that predates signatures; under a strict policy the owner does this manually."""
         keys = [
             key_trust.pinned(key, "first-refresh", self.now())
-            for key in key_trust.sound(answer.signing_keys)
+            for key in key_trust.valid_keys(answer.signing_keys)
             if not key.retired
         ]
         if keys and self.policy.signatures != OFFLINE:
@@ -175,7 +177,7 @@ class Trust:
         except TrustedKeysBroken as error:
             raise Refused(Outcome.SIGNATURE_MISSING, error.message) from error
 
-    async def _first_sight(self, what: "SignedKind", script_id: str) -> list[TrustedKey] | None:
+    async def _pin_on_first_use(self, what: "SignedKind", script_id: str) -> list[TrustedKey] | None:
         """Pin keys now if none were ever pinned and the control plane signs scripts; not all do."""
         try:
             signed = await self._signatures(what, script_id)

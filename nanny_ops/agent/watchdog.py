@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 log = logging.getLogger(__name__)
 
 
-class Pulse:
+class Heartbeats:
     """Tracks each loop's last heartbeat, in seconds of a monotonic clock."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
@@ -38,7 +38,10 @@ class Pulse:
 
 
 async def feed(
-    pulse: Pulse, alive: Callable[[], object], every: float, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+    pulse: Heartbeats,
+    alive: Callable[[], object],
+    every: float,
+    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> None:
     """Notify the watchdog periodically while no loop is overdue; runs until cancelled."""
     known: list[str] = []

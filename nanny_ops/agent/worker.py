@@ -20,9 +20,9 @@ from nanny_ops.protocol.operation import Kind, Outcome, Status
 
 log = logging.getLogger(__name__)
 #: Maximum concurrent operations, on different targets.
-ROOM = 4
+MAX_CONCURRENT = 4
 #: Unexpected errors after which a started order is reported as a failure of the agent.
-SURPRISES = 5
+MAX_UNEXPECTED_ERRORS = 5
 _ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
 KINDS: tuple[Kind, ...] = get_args(Kind)
 #: After a restart, orders that may have a running job get their target first.
@@ -38,7 +38,7 @@ class Worker:
         spool: Spool,
         operations: Iterable[type[Operation]] = OPERATIONS,
         *,
-        room: int = ROOM,
+        room: int = MAX_CONCURRENT,
         make_claim: Callable[[], str] = make_claim,
     ) -> None:
         """Store the operations and the spool."""
@@ -48,7 +48,7 @@ class Worker:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._cancelled: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self._targets: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._surprises: defaultdict[str, int] = defaultdict(int)
+        self._unexpected_errors: defaultdict[str, int] = defaultdict(int)
         self._room = asyncio.Semaphore(room)
         self._make_claim = make_claim
         #: Set by each event about an order, to wake it if it is waiting.
@@ -107,7 +107,7 @@ class Worker:
             known = None if new else self._spool.find(order.id)
         except SpoolError as error:
             log.error("event=order_refused operation=%s reason=%r", order.id, error.message)
-            self._begin(order.id, self._turn_away(order, error))
+            self._begin(order.id, self._report_unstored(order, error))
             return
         if known is not None and known.state in ENDED:
             log.info("event=order_known operation=%s state=%s", order.id, known.state)
@@ -136,19 +136,22 @@ class Worker:
             log.warning("event=order_waits operation=%s reason=%r", order_id, error.message)
         except Exception as error:
             log.exception("event=order_surprise operation=%s", order_id)
-            self._surprise(order_id, error)
+            self._unexpected_error(order_id, error)
         finally:
             del self._tasks[order_id]
 
-    def _surprise(self, order_id: str, error: Exception) -> None:
+    def _unexpected_error(self, order_id: str, error: Exception) -> None:
         """Count an unexpected error; reattach to a job that may be running before giving up on it."""
-        self._surprises[order_id] += 1
+        self._unexpected_errors[order_id] += 1
         reason = f"The agent failed: {type(error).__name__}: {error}"
         try:
             order = self._spool.find(order_id)
             if order is None or order.finding is not None:
                 return
-            if order.state in {State.RECEIVED, State.ACKED} or self._surprises[order_id] >= SURPRISES:
+            if (
+                order.state in {State.RECEIVED, State.ACKED}
+                or self._unexpected_errors[order_id] >= MAX_UNEXPECTED_ERRORS
+            ):
                 self._spool.finish(order_id, Finding(outcome=Outcome.AGENT_ERROR, reason=reason))
         except SpoolError as also:
             log.error("event=not_written operation=%s reason=%r", order_id, also.message)
@@ -162,7 +165,7 @@ class Worker:
             operation = self._operations[order.kind]
             session = OrderSession(order, self._context, self._spool, self._cancelled[order_id], self._make_claim)
             try:
-                finding = order.finding or await self._come_to(session, operation)
+                finding = order.finding or await self._run_to_result(session, operation)
             except Deferred as later:
                 log.info(
                     "event=order_deferred operation=%s seconds=%.0f reason=%r", order_id, later.seconds, str(later)
@@ -183,7 +186,7 @@ class Worker:
                 wait.cancel()
             await asyncio.wait(waits)
 
-    async def _come_to(self, session: OrderSession, operation: Operation) -> Finding | None:
+    async def _run_to_result(self, session: OrderSession, operation: Operation) -> Finding | None:
         order = session.order
         try:
             async with self._queued(operation.target(order)) as turn:
@@ -237,7 +240,7 @@ class Worker:
     def _end(self, order_id: str, state: State, reason: str = "") -> None:
         self._spool.move(order_id, state, reason)
         self._cancelled.pop(order_id, None)
-        self._surprises.pop(order_id, None)
+        self._unexpected_errors.pop(order_id, None)
         self._nudged.pop(order_id, None)
 
     async def _tidy(self, work: Awaitable[object], order_id: str) -> None:
@@ -246,7 +249,7 @@ class Worker:
         except NannyError as error:
             log.warning("event=left_behind operation=%s reason=%r", order_id, error.message)
 
-    async def _turn_away(self, order: Order, error: SpoolError) -> None:
+    async def _report_unstored(self, order: Order, error: SpoolError) -> None:
         """Report an order that could not be stored and therefore is not run."""
         outcome = Outcome.DISK_FULL if error.code == "disk_full" else Outcome.AGENT_ERROR
         await self._operations[order.kind].deliver(order, Finding(outcome=outcome, reason=error.message))

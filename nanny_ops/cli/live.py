@@ -155,7 +155,7 @@ class Live:
             followed.bar = None
 
     def _step(self, followed: Followed, data: Mapping[str, Any]) -> None:
-        followed.meter.take(data)
+        followed.meter.record_step(data)
         if data["outcome"] != "skipped":
             reason = f": {data['reason']}" if data["reason"] else ""
             self._print_line(f"{self._before(followed)}{data['name']} {data['outcome']}{reason}")

@@ -192,7 +192,7 @@ def _obtain(
     settings: Settings, dependencies: Dependencies, store: TokenStore, name: str = "", helper_config: str | None = None
 ) -> TokenFile:
     with as_owner(settings.token_path.parent):
-        store.rehearse()
+        store.check_writable()
     tokens = asyncio.run(_enrol(settings, dependencies, name, helper_config))
     with as_owner(settings.token_path.parent):
         store.save(tokens)

@@ -47,5 +47,5 @@ class Restart:
         """Return whether a failed start must be retried, whatever the error: it may be this version's fault."""
         if self.versions is None:
             return False
-        state = trial.look(self.versions)
+        state = trial.get_state(self.versions)
         return state.phase is UpdatePhase.TRIAL and state.target == running()

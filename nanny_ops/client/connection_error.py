@@ -11,7 +11,7 @@ from nanny_ops.machine.light_httpx import httpx
 Cause = TypeVar("Cause", bound=BaseException)
 
 #: Timeout of each probe in seconds.
-PATIENCE = 3.0
+PROBE_TIMEOUT = 3.0
 BAD_REQUEST = 400
 #: Hints on trusting a private CA, for users and for agents.
 TRUST = "Name its authority with --ca-file or NANNY_CA_FILE, or look at it with 'nanny-ops login --trust'."
@@ -79,7 +79,7 @@ def speaks_plain_http(url: str) -> bool:
 def _connected(url: str) -> socket.socket:
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
-    return socket.create_connection((parts.hostname or "", port), timeout=PATIENCE)
+    return socket.create_connection((parts.hostname or "", port), timeout=PROBE_TIMEOUT)
 
 
 def _plain_hint(url: str) -> str:

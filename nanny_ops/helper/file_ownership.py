@@ -18,7 +18,7 @@ def demand(path: Path) -> None:
     Symlinks in the path are checked too: a user who can replace one controls which file is read.
     """
     try:
-        way = list(_way(path))
+        way = list(_walk(path))
         for ancestor in way:
             _demand(ancestor, ancestor.lstat(), folder=ancestor != way[-1])
     except OSError as error:
@@ -39,7 +39,7 @@ def make_folder(folder: Path) -> None:
     demand(folder)
 
 
-def _way(path: Path) -> Iterator[Path]:
+def _walk(path: Path) -> Iterator[Path]:
     """Resolve a path from / as the kernel does, with each symlink, directory and file in it. Raises OSError."""
     here, left, links = Path("/"), list(path.absolute().parts[1:]), 0
     yield here

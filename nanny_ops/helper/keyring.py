@@ -84,7 +84,7 @@ class Keyring:
             self._pinned.save(learned)
             log.warning("event=keys_changed trusted=%s", ",".join(usable(learned, policy)))
 
-    def _holds(self, word: key_trust.Word) -> bool:
+    def _holds(self, word: key_trust.EndorsementCheck) -> bool:
         try:
             made = decode(word.signature, SIGNATURE_SIZE, "signature")
             verb = VerifySignature(public_key=word.key.raw, message=word.message, signature=made)
@@ -100,6 +100,6 @@ class Keyring:
             raise SettingsError(error.message) from error
 
 
-def _doubted(word: key_trust.Word, error: NannyError) -> bool:
+def _doubted(word: key_trust.EndorsementCheck, error: NannyError) -> bool:
     log.warning("event=endorsement_unchecked key=%s reason=%r", word.key.key_id, error.message)
     return False

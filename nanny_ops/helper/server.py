@@ -14,9 +14,9 @@ from nanny_ops.machine.verbs import HelperAnswer, HelperVerb
 
 log = logging.getLogger(__name__)
 #: Maximum concurrent verbs; further connections are refused.
-ROOM = 16
+MAX_CONCURRENT = 16
 #: Timeout in seconds for receiving a whole verb, and for sending its reply.
-PATIENCE = 10.0
+TIMEOUT = 10.0
 #: Idle seconds after which a replaced helper exits: the other version's daemon needs five to start.
 SOON = 1.0
 
@@ -31,8 +31,8 @@ class Server:
         permits: Callable[[Peer], bool],
         *,
         idle: float,
-        patience: float = PATIENCE,
-        room: int = ROOM,
+        patience: float = TIMEOUT,
+        room: int = MAX_CONCURRENT,
         peer_of: Callable[[socket.socket], Peer] = peer_of,
         clock: Callable[[], float] = time.monotonic,
         replaced: Callable[[], bool] = lambda: False,
@@ -60,10 +60,10 @@ class Server:
             except TimeoutError:
                 quiet_since = self._clock() if self._busy else quiet_since
                 continue
-            if self._welcome(connection):
+            if self._admit(connection):
                 quiet_since = self._clock()
 
-    def _welcome(self, connection: socket.socket) -> bool:
+    def _admit(self, connection: socket.socket) -> bool:
         """Check the peer before reading anything; return False if it is refused."""
         peer = self._peer_of(connection)
         reason = "" if self._permits(peer) else "this user is not allowed"

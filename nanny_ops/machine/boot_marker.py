@@ -15,7 +15,7 @@ from nanny_ops.protocol.package_list import plain
 HOST, LXC, QEMU = "host", "lxc", "qemu"
 Run = Callable[..., Done]
 #: Timeout in seconds for querying a container; a frozen one never responds.
-LOOK = 30.0
+QUERY_TIMEOUT = 30.0
 _BOOT_ID = Path("proc/sys/kernel/random/boot_id")
 
 
@@ -32,7 +32,7 @@ def mark(kind: str, vmid: int | None, *, run: Run, environ: Mapping[str, str], r
 def _of_container(vmid: int | None, run: Run, environ: Mapping[str, str]) -> str:
     argv = ["pct", "exec", str(vmid), "--", "cat", "/proc/1/stat"]
     try:
-        done = run(argv, timeout=LOOK, env=environ, cwd="/", cap=65536)
+        done = run(argv, timeout=QUERY_TIMEOUT, env=environ, cwd="/", cap=65536)
     except ProgramMissing as error:
         raise _refusal(Outcome.NO_PROXMOX, "pct is not installed here: this is not a Proxmox VE node.") from error
     stderr = done.stderr.decode("utf-8", "replace").strip()

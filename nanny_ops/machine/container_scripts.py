@@ -96,7 +96,7 @@ alive() {
 """
 
 #: Arguments: folder. Prints whether the script still runs, has ended, or is gone without an exit code.
-STANDING = (
+RUN_STATE = (
     ALIVE
     + """
 if [ -r "$1/code" ]; then echo ended; elif alive "$1"; then echo running; else echo gone; fi

@@ -20,7 +20,7 @@ from pathlib import Path
 from nanny_ops.machine import fork_client, launcher, readiness
 from nanny_ops.machine.proxmox import client
 from nanny_ops.machine.run import daemonize
-from nanny_ops.machine.supervisor import see_to
+from nanny_ops.machine.supervisor import run_job
 
 log = logging.getLogger("nanny_ops.machine.fork_server")  # whose __name__ is __main__
 #: Preloaded for the children: the API client that jobs use to protect guests.
@@ -28,7 +28,7 @@ PRELOADED = (client,)
 #: Idle timeout in seconds, and the interval at which it is checked.
 IDLE, TICK = 10.0, 1.0
 #: Request timeout in seconds, maximum request size (it holds the caller's environment), and listen backlog.
-PATIENCE, CAP, BACKLOG = 5.0, 256 * 1024, 64
+REQUEST_TIMEOUT, CAP, BACKLOG = 5.0, 256 * 1024, 64
 
 
 def serve(folder: Path, ready: Callable[[], None], idle: float = IDLE) -> None:
@@ -83,7 +83,7 @@ def _be_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
 
 
 def _attend(wire: socket.socket) -> int:
-    wire.settimeout(PATIENCE)
+    wire.settimeout(REQUEST_TIMEOUT)
     content = bytearray()
     while len(content) < CAP and (piece := wire.recv(65536)):
         content += piece
@@ -98,7 +98,7 @@ def _attend(wire: socket.socket) -> int:
 
     directory = Path(request["directory"])
     signal.alarm(launcher.longest(directory))  # as the time limit of a unit of its own, which ends the process
-    return see_to(directory, request["seal"], os.environ, settled)
+    return run_job(directory, request["seal"], os.environ, settled)
 
 
 def _children_left() -> bool:

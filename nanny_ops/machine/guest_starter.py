@@ -47,12 +47,12 @@ class Starter:
         """Continue until each guest runs, is gone, or has been retried for :data:`pending_start.LONGEST` seconds."""
         while pending := pending_start.listing(self.folder):
             for item in pending:
-                self._see_to(item)
+                self._handle(item)
             newest = max(item.since for item in pending)
             if pending_start.listing(self.folder):
                 self.pace.sleep(PAUSE if self.now() - newest < SOON else LATER_PAUSE)
 
-    def _see_to(self, start: PendingStart) -> None:
+    def _handle(self, start: PendingStart) -> None:
         try:
             # The check takes seconds; holding the lock meanwhile would cause users' orders to be refused.
             done = "" if self._has_to_wait(start) else self._start_alone(start)

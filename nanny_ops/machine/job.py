@@ -157,7 +157,7 @@ def _end_orphan(directory: Path, job_id: str) -> None:
         return
     job = read_order(directory)
     if job.guest == "lxc":  # in a virtual machine the next supervisor ends it, which reaches the API
-        choose(job.vmid, os.environ, launcher.errand()).halt(job_id)
+        choose(job.vmid, os.environ, launcher.unsandboxed_runner()).halt(job_id)
     signal_session(session, signal.SIGTERM)
 
 

@@ -21,7 +21,7 @@ MOST_CHECKS = 32
 
 
 @dataclass(frozen=True)
-class Word:
+class EndorsementCheck:
     """A trusted key's endorsement of another key: a base64 signature of a message."""
 
     key: TrustedKey
@@ -29,10 +29,10 @@ class Word:
     signature: str
 
 
-Learning = Generator[Word, bool, list[TrustedKey]]
+Learning = Generator[EndorsementCheck, bool, list[TrustedKey]]
 
 
-def sound(offered: Sequence[SigningKey]) -> list[SigningKey]:
+def valid_keys(offered: Sequence[SigningKey]) -> list[SigningKey]:
     """Return the keys that match their names, without duplicates."""
     found: dict[str, SigningKey] = {}
     for key in offered[:MOST_KEYS]:
@@ -46,7 +46,7 @@ def sound(offered: Sequence[SigningKey]) -> list[SigningKey]:
 
 def first(offered: Sequence[SigningKey], how: How, now: datetime) -> list[TrustedKey]:
     """Return the keys to pin on first use: all offered ones that are not retired."""
-    return [pinned(key, how, now) for key in sound(offered) if not key.retired]
+    return [pinned(key, how, now) for key in valid_keys(offered) if not key.retired]
 
 
 def pinned(key: SigningKey, how: How, now: datetime) -> TrustedKey:
@@ -56,7 +56,7 @@ def pinned(key: SigningKey, how: How, now: datetime) -> TrustedKey:
 
 def learn(known: Sequence[TrustedKey], reported: Sequence[SigningKey], policy: Policy, now: datetime) -> Learning:
     """Return the trusted keys after an offer: retired ones are dropped, new ones need a trusted key's signature."""
-    offered = sound(reported)
+    offered = valid_keys(reported)
     gone = {key.key_id for key in offered if key.retired}
     kept = [replace(key, retired=key.retired or key.key_id in gone) for key in known]
     kept += yield from _vouched(kept, offered, policy, now)
@@ -80,7 +80,7 @@ def _vouched(known: Sequence[TrustedKey], offered: Sequence[SigningKey], policy:
             message = key_message(decode(key.public_key, KEY_SIZE, "public_key"), key.origin)
             good = []
             for name, signature in words.items():
-                if (yield Word(judges[name], message, signature)):
+                if (yield EndorsementCheck(judges[name], message, signature)):
                     good.append(name)
             if len(good) >= policy.threshold:
                 added.append(replace(pinned(key, "endorsement", now), vouched_by=good))

@@ -133,7 +133,7 @@ def unit_argv(directory: Path, seal: str, path: str, more: str = "") -> list[str
     return [*call, "--", *_literal([*_supervisor(directory, seal), "--in-unit"])]
 
 
-def outlive(module: str, directory: Path, name: str, seconds: int) -> Done:
+def start_detached(module: str, directory: Path, name: str, seconds: int) -> Done:
     """Start a module that outlives its caller, with a directory as its argument and a limit of ``seconds``.
 
     Returns once the module has started. Raises ProgramMissing.
@@ -147,7 +147,7 @@ def outlive(module: str, directory: Path, name: str, seconds: int) -> Done:
     return run(argv, timeout=LAUNCH, cwd="/", cap=CAP)
 
 
-def errand() -> Callable[..., Done]:
+def unsandboxed_runner() -> Callable[..., Done]:
     """Return a function that runs a short program as root, outside this process's sandbox.
 
     It has the signature of :func:`nanny_ops.machine.run.run`.
@@ -167,11 +167,13 @@ def _outside(
 ) -> Done:
     if shutil.which(argv[0], path=env["PATH"]) is None:
         raise ProgramMissing(f"{argv[0]} cannot be started here: it is not in {env['PATH']}.", program=argv[0])
-    done = run(errand_argv(argv, timeout + grace, env), timeout=timeout, cwd=cwd, cap=cap, grace=grace, stdin=stdin)
+    done = run(
+        unsandboxed_argv(argv, timeout + grace, env), timeout=timeout, cwd=cwd, cap=cap, grace=grace, stdin=stdin
+    )
     return replace(done, argv=tuple(argv))
 
 
-def errand_argv(argv: Sequence[str], longest: float, env: Mapping[str, str]) -> list[str]:
+def unsandboxed_argv(argv: Sequence[str], longest: float, env: Mapping[str, str]) -> list[str]:
     """Return the command that runs a program in an unnamed unit, connected to this process's input and output."""
     properties = {"RuntimeMaxSec": math.ceil(longest), "TimeoutStopSec": STOP, "TasksMax": TASKS}
     return [*_call(["--wait", "--pipe"], properties, env), "--", *_literal(argv)]

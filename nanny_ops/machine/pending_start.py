@@ -65,7 +65,9 @@ def listing(folder: Path) -> list[PendingStart]:
 
 def launch(folder: Path) -> Done:
     """Launch the guest starter as a separate process; a duplicate exits by itself."""
-    return launcher.outlive("nanny_ops.machine.guest_starter", folder, f"nanny-starter-{secrets.token_hex(3)}", LONGEST)
+    return launcher.start_detached(
+        "nanny_ops.machine.guest_starter", folder, f"nanny-starter-{secrets.token_hex(3)}", LONGEST
+    )
 
 
 def resume(folder: Path, launch: Launch = launch) -> str:

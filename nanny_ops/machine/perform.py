@@ -59,7 +59,7 @@ def perform(verb: Verb | UpdateVerb | TryUpdate, *, jobs_dir: Path) -> Answer | 
         case StartJob() | GetJob() | CancelJob() | DeleteJob():
             return perform_job(verb, jobs_dir=jobs_dir)
         case TryUpdate():
-            return staging.rehearse(verb)
+            return staging.self_test(verb)
         case LookUpdate() | StageUpdate() | SwitchUpdate() | ConfirmUpdate() | EndUpdate():
             return perform_update(verb)
 

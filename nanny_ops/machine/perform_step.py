@@ -17,7 +17,7 @@ from nanny_ops.protocol.diagnosis import StepResults
 
 def perform_step(request: RunStep) -> StepResults:
     """Return the results of a step; blocks. Raises VerbRefused, MachineError."""
-    done = launcher.errand()(
+    done = launcher.unsandboxed_runner()(
         [sys.executable, "-P", "-m", "nanny_ops.machine.inspection"],
         stdin=msgspec.json.encode(request),
         timeout=RunStep.seconds,

@@ -34,7 +34,7 @@ def perform_update(
     if isinstance(verb, LookUpdate):
         if versions is None:
             return UpdateState(owner=owner())
-        return trial.look(versions)
+        return trial.get_state(versions)
     why = owner()
     if versions is None or why:
         raise refusal(why or layout.NO_VERSIONS, Outcome.REFUSED)
@@ -42,7 +42,7 @@ def perform_update(
         _change(verb, versions, stage)
     except OSError as error:
         raise MachineError(f"The versions below {versions.prefix} cannot be changed: {error}") from error
-    return trial.look(versions)
+    return trial.get_state(versions)
 
 
 def _change(verb: UpdateVerb, versions: Versions, stage: Callable[[StageUpdate, Versions], str]) -> None:
@@ -53,14 +53,14 @@ def _change(verb: UpdateVerb, versions: Versions, stage: Callable[[StageUpdate, 
             with staging.alone(versions):  # or the new version might be pruned for another release
                 _switch(verb, versions)
         case ConfirmUpdate(order_id=order_id):
-            state = trial.look(versions)
+            state = trial.get_state(versions)
             if state.order_id == order_id and state.phase is UpdatePhase.TRIAL:
                 trial.confirm(versions)
-                trial.forgive(versions, state.sha256)
+                trial.clear_failed(versions, state.sha256)
         case EndUpdate(order_id=order_id, failed=failed):
             if failed:
-                trial.remember(versions, failed)
-            state = trial.look(versions)  # a running trial ends only by its outcome
+                trial.mark_failed(versions, failed)
+            state = trial.get_state(versions)  # a running trial ends only by its outcome
             if state.order_id == order_id and state.phase is not UpdatePhase.TRIAL:
                 trial.end(versions)
 
@@ -69,10 +69,10 @@ def _switch(verb: SwitchUpdate, versions: Versions) -> None:
     name = versions.installed().get(verb.sha256)
     if name is None:
         raise MachineError("The release to switch to is not installed.")
-    state = trial.look(versions)
+    state = trial.get_state(versions)
     if state.phase is UpdatePhase.TRIAL and (state.order_id, state.sha256) != (verb.order_id, verb.sha256):
         raise MachineError("A version is on trial; another one has to wait.")  # or a rollback would be impossible
     if state.phase is not UpdatePhase.TRIAL or state.order_id != verb.order_id:
-        trial.equip(versions)
+        trial.install_starter(versions)
         trial.begin(versions, verb, name)
     versions.switch(name)

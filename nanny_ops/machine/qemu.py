@@ -39,7 +39,7 @@ from nanny_ops.machine.target import (
     STANDARD_PATH,
     Call,
     Problem,
-    Standing,
+    RunState,
     answers,
     folder,
     interpreter_missing,
@@ -76,7 +76,7 @@ def problem_of(error: MachineError) -> Problem:
     return Problem(outcome, error.message)
 
 
-class Nowhere:
+class UnavailableApi:
     """A placeholder for an unavailable API; every request raises the reason."""
 
     def __init__(self, error: MachineError) -> None:
@@ -102,7 +102,7 @@ def reach(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -> ApiC
             raise ProxmoxUnreachable("Virtual machines are reached through Proxmox VE's API; jobs here have none.")
         return connect(found.access)
     except MachineError as error:
-        return Nowhere(error)
+        return UnavailableApi(error)
 
 
 @dataclass(frozen=True)
@@ -169,13 +169,13 @@ class Qemu:
         """Remove the folder. Raises MachineError."""
         self.inside.run(["rm", "-rf", "--", folder(call.job_id)])
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         """Query the VM; a run counts as gone only after two queries."""
-        first = self._standing(job_id)
-        if first is not Standing.GONE:
+        first = self._query_state(job_id)
+        if first is not RunState.GONE:
             return first
         self.sleep(AGAIN)
-        return self._standing(job_id)
+        return self._query_state(job_id)
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
         """Return the client command that relays the rest of a run's output and its exit code."""
@@ -223,13 +223,13 @@ class Qemu:
         message = f"In machine {self.vmid} {what} (exit code {_code(done)}): {plain(stderr[:300])}"
         return Problem(Outcome.AGENT_ERROR, message)
 
-    def _standing(self, job_id: str) -> Standing:
+    def _query_state(self, job_id: str) -> RunState:
         try:
-            done = self.inside.sh(container_scripts.STANDING, folder(job_id))
+            done = self.inside.sh(container_scripts.RUN_STATE, folder(job_id))
         except MachineError:
-            return Standing.UNHEARD
+            return RunState.UNHEARD
         word = done.stdout.decode("utf-8", "replace").strip()
-        return Standing(word) if done.exit_code == 0 and word in set(Standing) else Standing.UNHEARD
+        return RunState(word) if done.exit_code == 0 and word in set(RunState) else RunState.UNHEARD
 
 
 def _code(ended: Ended) -> int | None:

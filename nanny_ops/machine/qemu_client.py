@@ -26,7 +26,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.qemu import LOST, SIGN, problem_of
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
-from nanny_ops.machine.vm_scripts import BEGIN, ENDED, GONE, LOOK, RUNNING
+from nanny_ops.machine.vm_scripts import BEGIN, ENDED, GONE, POLL, RUNNING
 from nanny_ops.protocol.operation import Outcome
 
 #: Maximum bytes of each output per poll.
@@ -34,9 +34,9 @@ PIECE = 256 * 1024
 #: Seconds between polls: while there is output, and at most.
 PAUSE, LONGEST_PAUSE = 1.0, 5.0
 #: Grace period in seconds for a VM that is stopped, as during a reboot, or a run that seems to be gone.
-PATIENCE, DOUBT = 180.0, 10.0
+STOPPED_GRACE, GONE_GRACE = 180.0, 10.0
 #: Transient errors.
-_PASSING = (GuestAgentSilent, GuestProgramLost, GuestProgramUnfinished, GuestStopped, ProxmoxUnreachable)
+_TRANSIENT = (GuestAgentSilent, GuestProgramLost, GuestProgramUnfinished, GuestStopped, ProxmoxUnreachable)
 
 
 @dataclass
@@ -54,11 +54,11 @@ class Session:
 
     def begin(self, command: list[str]) -> Problem | None:
         """Start the script; a retry after a lost response does not start it twice."""
-        until = self.tick() + PATIENCE
+        until = self.tick() + STOPPED_GRACE
         while True:
             try:
                 done = self.inside.sh(BEGIN, self.folder, container_scripts.SUPERVISE, *command)
-            except _PASSING as error:
+            except _TRANSIENT as error:
                 if self.tick() >= until:
                     return problem_of(error)
                 self.sleep(LONGEST_PAUSE)
@@ -75,9 +75,9 @@ class Session:
             now = self.tick()
             try:
                 state, news = self._poll()
-            except _PASSING as error:
+            except _TRANSIENT as error:
                 unheard_since = now if unheard_since is None else unheard_since
-                if isinstance(error, GuestStopped) and now - unheard_since > PATIENCE:
+                if isinstance(error, GuestStopped) and now - unheard_since > STOPPED_GRACE:
                     return problem_of(error)
                 self.sleep(LONGEST_PAUSE)
                 continue
@@ -85,7 +85,7 @@ class Session:
             gone_since = None if state != GONE else now if gone_since is None else gone_since
             if state == ENDED and not news:
                 return self._code()
-            if gone_since is not None and now - gone_since > DOUBT:
+            if gone_since is not None and now - gone_since > GONE_GRACE:
                 return Problem(
                     Outcome.TARGET_LOST, "The script was interrupted, for example by a restart of its machine."
                 )
@@ -95,7 +95,7 @@ class Session:
 
     def _poll(self) -> tuple[int, bool]:
         """Relay new output; return the run's state and whether there was any."""
-        done = self.inside.sh(LOOK, self.folder, str(self.out), str(self.err), str(PIECE))
+        done = self.inside.sh(POLL, self.folder, str(self.out), str(self.err), str(PIECE))
         if done.exit_code not in (RUNNING, ENDED, GONE):
             raise GuestProgramLost(f"Polling the script failed with exit code {done.exit_code}.")
         for stream, piece in ((self.stdout, done.stdout), (self.stderr, done.stderr)):
@@ -110,7 +110,7 @@ class Session:
             try:
                 exit_code = self.inside.run(["cat", f"{self.folder}/code"]).stdout.strip()
                 return int(exit_code) if exit_code.isdigit() else LOST
-            except _PASSING:
+            except _TRANSIENT:
                 self.sleep(LONGEST_PAUSE)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 log = logging.getLogger(__name__)
 READY, STOPPING, ALIVE = "READY=1", "STOPPING=1", "WATCHDOG=1"
 #: Send timeout of one notification in seconds.
-PATIENCE = 5.0
+SEND_TIMEOUT = 5.0
 
 
 def notify(word: str, environ: Mapping[str, str]) -> bool:
@@ -17,7 +17,7 @@ def notify(word: str, environ: Mapping[str, str]) -> bool:
         return False
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as speaker:
-            speaker.settimeout(PATIENCE)
+            speaker.settimeout(SEND_TIMEOUT)
             speaker.sendto(word.encode(), "\0" + address[1:] if address.startswith("@") else address)
     except OSError as error:
         log.warning("event=systemd_deaf word=%s reason=%r", word, str(error))

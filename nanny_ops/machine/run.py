@@ -62,7 +62,7 @@ def run(
     ``stdin`` the program reads from /dev/null. Raises ProgramMissing.
     """
     out, err = _Memory(cap), _Memory(cap)
-    end = _Child(argv, out, err, stdin=stdin, env=env, cwd=cwd).conduct(timeout, grace, lambda: False)
+    end = _Child(argv, out, err, stdin=stdin, env=env, cwd=cwd).wait(timeout, grace, lambda: False)
     return Done(
         argv=tuple(argv),
         exit_code=end.exit_code,
@@ -104,7 +104,7 @@ def run_to_files(
         out, err = _file(stdout_file, cap, append), _file(two, cap, append)
         child = _Child(argv, out, err, stdin=stdin, env=env, cwd=cwd)
         born(child.process.pid)
-        end = child.conduct(timeout, grace, stopping)
+        end = child.wait(timeout, grace, stopping)
         out.finish()
         err.finish()
     error = out.trouble or err.trouble
@@ -143,7 +143,7 @@ def daemonize() -> None:
 class _Sink(Protocol):
     """Where one stream goes."""
 
-    def take(self, data: bytes, /) -> None:
+    def write(self, data: bytes, /) -> None:
         """Accept a chunk; never raises."""
 
 
@@ -155,7 +155,7 @@ class _Memory:
     kept: bytearray = field(default_factory=bytearray)
     truncated: bool = False
 
-    def take(self, data: bytes) -> None:
+    def write(self, data: bytes) -> None:
         room = self.cap - len(self.kept)
         self.kept += data[:room] if room > 0 else b""
         self.truncated = self.truncated or len(data) > room
@@ -172,7 +172,7 @@ class _File:
     truncated: bool = False
     trouble: OSError | None = None
 
-    def take(self, data: bytes) -> None:
+    def write(self, data: bytes) -> None:
         self.last += data
         if len(self.last) > 2 * TAIL:
             del self.last[:-TAIL]
@@ -259,7 +259,7 @@ class _Child:
         os.set_blocking(stream.fileno(), False)
         self.selector.register(stream, event, sink)
 
-    def conduct(self, timeout: float, grace: float, stopping: Callable[[], bool]) -> _End:
+    def wait(self, timeout: float, grace: float, stopping: Callable[[], bool]) -> _End:
         """Transfer data until the program and its pipes have ended, or a deadline passes."""
         try:
             while not self._over(time.monotonic()):
@@ -321,7 +321,7 @@ class _Child:
         except BlockingIOError:
             return
         if data:
-            key.data.take(data)
+            key.data.write(data)
         else:
             self.selector.unregister(key.fileobj)
 

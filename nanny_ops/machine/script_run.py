@@ -13,7 +13,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.run import Done, run_to_files
 from nanny_ops.machine.stall_detector import StallDetector
-from nanny_ops.machine.target import Call, Problem, Standing, Target
+from nanny_ops.machine.target import Call, Problem, RunState, Target
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import parse, plain
 from nanny_ops.protocol.patch import PackageChange
@@ -127,11 +127,11 @@ class ScriptRun:
         """Attach to a script that another process started and wait for its end; None if it is gone."""
         stopping = self._stopping(call, prefix)
         for _ in range(REATTACH_TRIES):
-            standing = self.target.standing(call.job_id)
-            if standing is Standing.GONE:
+            standing = self.target.run_state(call.job_id)
+            if standing is RunState.GONE:
                 self._tidy(call)
                 return None
-            if standing is not Standing.UNHEARD:
+            if standing is not RunState.UNHEARD:
                 return self._end(call, self._follow(call, stopping, prefix), stopping, prefix)
             self.sleep(REATTACH_PAUSE)
         return None
@@ -200,10 +200,10 @@ class ScriptRun:
     def _is_over(self, call: Call, done: Done) -> bool:
         """Return whether a script is known to have ended in the target after its local process was killed."""
         for _ in range(HALT_TRIES):
-            standing = self.target.standing(call.job_id)
-            if standing in (Standing.ENDED, Standing.GONE):
+            standing = self.target.run_state(call.job_id)
+            if standing in (RunState.ENDED, RunState.GONE):
                 return True
-            if standing is Standing.UNHEARD:
+            if standing is RunState.UNHEARD:
                 return self.target.explain(done) is not None  # what is stopped or gone runs no script
             self.sleep(HALT_PAUSE)
         return False
@@ -214,20 +214,20 @@ class ScriptRun:
         for _ in range(REATTACH_TRIES):
             if not (self.needs_halt and _cut_off(done)) or stopping.cancel.wished or self.tick() > until:
                 break
-            standing = self.target.standing(call.job_id)
-            if standing is Standing.GONE:
+            standing = self.target.run_state(call.job_id)
+            if standing is RunState.GONE:
                 return done, self.target.explain(done) or Problem(
                     Outcome.TARGET_LOST,
                     "The script was interrupted from outside, for example by a restart of its container.",
                 )
-            if standing is Standing.UNHEARD:
+            if standing is RunState.UNHEARD:
                 if problem := self.target.explain(done):
                     return done, problem
                 self.sleep(REATTACH_PAUSE)
                 continue
             before, done = done, self._follow(call, stopping, prefix)
             done = replace(done, seconds=before.seconds + done.seconds)
-            if standing is Standing.ENDED:
+            if standing is RunState.ENDED:
                 break
         return done, None
 
@@ -241,7 +241,7 @@ class _Stopping:
 
     def __call__(self) -> bool:
         """Return True if the local process must be terminated now."""
-        self.silence.look()
+        self.silence.poll()
         return self.cancel()
 
 

@@ -69,7 +69,7 @@ def stage(
     if not is_version(order.version) or not _SHA256.fullmatch(order.sha256):
         raise refusal("The release's version or SHA-256 is malformed.", Outcome.REFUSED)
     with alone(versions):  # a switch in between would leave no way back
-        if trial.look(versions).phase is UpdatePhase.TRIAL:
+        if trial.get_state(versions).phase is UpdatePhase.TRIAL:
             raise MachineError("A version is on trial; another one has to wait.")
         known = versions.installed().get(order.sha256)
         if known is not None:
@@ -92,7 +92,7 @@ def stage(
         return name
 
 
-def rehearse(order: TryUpdate, find: Callable[[], Versions | None] = found, run: Run = run) -> UpdateTried:
+def self_test(order: TryUpdate, find: Callable[[], Versions | None] = found, run: Run = run) -> UpdateTried:
     """Run a staged version's self-test in this process's environment. Raises MachineError."""
     versions = find()
     if versions is None or order.version not in versions.installed().values():

@@ -35,7 +35,7 @@ class StallDetector:
     _since: float | None = field(default=None)
     _reported: bool = False
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Compare with the last poll; report each stall that exceeds the limit once."""
         now, sizes = self.tick(), tuple(_size(file) for file in self.files)
         if self._since is None or sizes != self._sizes or any(size >= self.cap for size in sizes):

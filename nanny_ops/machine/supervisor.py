@@ -268,7 +268,7 @@ class Supervisor:
         with contextlib.suppress(OSError), (self.directory / "supervisor.log").open("a") as file:
             file.writelines(traceback.format_exception(error))
 
-    def confess(self, error: BaseException) -> None:
+    def record_crash(self, error: BaseException) -> None:
         """Record that this process crashed; the traceback is written afterwards, if there is space."""
         now = clock.stamp(self.now())
         reason = f"The supervisor of the job crashed: {type(error).__name__}: {error}"[:1000]
@@ -301,10 +301,10 @@ def main(argv: list[str], environ: MutableMapping[str, str] = os.environ) -> int
     """Take the job's lock, detach from the caller, and carry the job out; the exit code is for the launcher only."""
     directory = Path(argv[1])
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
-    return see_to(directory, argv[2], environ, lambda code: None if code else _settle(argv[3:], environ))
+    return run_job(directory, argv[2], environ, lambda code: None if code else _settle(argv[3:], environ))
 
 
-def see_to(directory: Path, seal: str, environ: Mapping[str, str], settled: Callable[[int], None]) -> int:
+def run_job(directory: Path, seal: str, environ: Mapping[str, str], settled: Callable[[int], None]) -> int:
     """Take a job's lock and carry the job out; ``settled`` is called with 0, or :data:`BUSY` if it is held."""
     with supervised(directory) as alone:
         settled(0 if alone else BUSY)
@@ -314,7 +314,7 @@ def see_to(directory: Path, seal: str, environ: Mapping[str, str], settled: Call
         try:
             supervisor.supervise()
         except Exception as error:  # noqa: BLE001  the one broad handler of this process
-            supervisor.confess(error)
+            supervisor.record_crash(error)
         if problem := pending_start.resume(pending_start.folder_of(directory.parent)):
             log.error("event=guests_left_stopped reason=%r", problem)
     return 0

@@ -19,7 +19,7 @@ from nanny_ops.protocol.package_list import plain
 Run = Callable[..., Done]
 
 #: Timeout in seconds of a short pct call; each starts a large Perl program, and a frozen container never responds.
-ERRAND = 60.0
+PCT_TIMEOUT = 60.0
 #: Seconds allowed for the container's own ``timeout`` to act before the ``pct exec`` client is killed.
 MARGIN = 30.0
 #: Seconds beyond those of a short command, for ``pct`` itself.
@@ -50,7 +50,7 @@ class Problem:
     reason: str
 
 
-class Standing(StrEnum):
+class RunState(StrEnum):
     """The state of a run."""
 
     RUNNING = "running"
@@ -108,7 +108,7 @@ class Target(Protocol):
     def unstage(self, call: Call, /) -> None:
         """Remove what :meth:`stage` left there."""
 
-    def standing(self, job_id: str, /) -> Standing:
+    def run_state(self, job_id: str, /) -> RunState:
         """Return the state of a run whose connection was lost."""
 
     def follow(self, job_id: str, known: tuple[int, int], /) -> list[str]:
@@ -159,10 +159,10 @@ class Here:
     def unstage(self, call: Call) -> None:
         """Do nothing: the script was never copied."""
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         """Report the run as gone: on the host, only the process that started a script receives its output."""
         del job_id
-        return Standing.GONE
+        return RunState.GONE
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
         """Return a command that ends at once; see :meth:`standing`."""
@@ -226,7 +226,7 @@ class Lxc:
 
     def halt(self, job_id: str) -> None:
         """Kill the script's whole session inside the container; killing ``pct exec`` does not."""
-        self._errand(*self._exec("sh", "-c", container_scripts.HALT, "sh", folder(job_id)))
+        self._run_pct(*self._exec("sh", "-c", container_scripts.HALT, "sh", folder(job_id)))
 
     def explain(self, done: Done) -> Problem | None:
         """Distinguish a container that stopped, vanished or froze from a script that failed."""
@@ -239,7 +239,7 @@ class Lxc:
             return self._not_run(stderr.removeprefix(container_scripts.HANDED))
         if done.exit_code is not None and 0 <= done.exit_code < 126:
             return None
-        status = self._errand("pct", "status", str(self.vmid))
+        status = self._run_pct("pct", "status", str(self.vmid))
         if status.timed_out or (status.exit_code == 0 and b"stopped" not in status.stdout):
             return None  # a cluster file system that hangs says nothing about the container
         state = "was stopped" if status.exit_code == 0 else "left this node"
@@ -247,13 +247,13 @@ class Lxc:
 
     def unstage(self, call: Call) -> None:
         """Remove the folder; a container that is gone keeps nothing."""
-        self._errand(*self._exec("rm", "-rf", "--", folder(call.job_id)))
+        self._run_pct(*self._exec("rm", "-rf", "--", folder(call.job_id)))
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         """Query the container."""
-        done = self._errand(*self._exec("sh", "-c", container_scripts.STANDING, "sh", folder(job_id)))
+        done = self._run_pct(*self._exec("sh", "-c", container_scripts.RUN_STATE, "sh", folder(job_id)))
         word = done.stdout.decode("utf-8", "replace").strip()
-        return Standing(word) if done.exit_code == 0 and word in set(Standing) else Standing.UNHEARD
+        return RunState(word) if done.exit_code == 0 and word in set(RunState) else RunState.UNHEARD
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
         """Return the ``pct exec`` that prints the rest of a run's files."""
@@ -271,7 +271,7 @@ class Lxc:
         arguments = [folder(call.job_id), call.interpreter.path, wanted]
         receive = self._exec("env", f"PATH={STANDARD_PATH}", "sh", "-c", container_scripts.RECEIVE, "sh", *arguments)
         script = call.sealed.read_bytes()
-        done = self.run(receive, stdin=script, timeout=ERRAND, env=self.environ, cwd="/", cap=65536)
+        done = self.run(receive, stdin=script, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
         if problem := self._failure(done, "the script could not be copied to a private folder in /var/tmp"):
             return problem
         found = answers(done.stdout)
@@ -333,8 +333,8 @@ class Lxc:
     def _exec(self, *inner: str) -> list[str]:
         return ["pct", "exec", str(self.vmid), "--", *inner]
 
-    def _errand(self, *argv: str) -> Done:
-        return self.run(argv, timeout=ERRAND, env=self.environ, cwd="/", cap=65536)
+    def _run_pct(self, *argv: str) -> Done:
+        return self.run(argv, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
 
 
 def answers(stdout: bytes) -> dict[str, str]:

@@ -20,7 +20,7 @@ Find = Callable[[Path], list[JobEntry]]
 _WORK = {RebootJob.kind: "reboot", PruneJob.kind: "removal of snapshots", RestartJob.kind: "restart"}
 
 
-def at_work(jobs_dir: Path) -> list[JobEntry]:
+def running_jobs(jobs_dir: Path) -> list[JobEntry]:
     """Return the running jobs, from their first step on, including backups and hooks."""
     return [
         item
@@ -39,7 +39,7 @@ def demand_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
 
     A snapshot removal waits for every unfinished job, which may still roll the guest back to a snapshot.
     """
-    find = find or (list_open if isinstance(order, PruneJob) else at_work)
+    find = find or (list_open if isinstance(order, PruneJob) else running_jobs)
     for other in find(jobs_dir):
         reboots_host = (RebootJob.kind, None) in ((order.kind, order.vmid), (other.kind, other.vmid))
         if other.job_id != order.job_id and (reboots_host or other.vmid == order.vmid):

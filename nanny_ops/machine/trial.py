@@ -20,7 +20,7 @@ MOST_FAILED = 16
 SOURCE = "start.sh"
 
 
-def equip(versions: Versions) -> None:
+def install_starter(versions: Versions) -> None:
     """Install this version's starter next to the versions, so that known-good code counts the next one's starts."""
     write(versions.prefix / START, (resources.files("nanny_ops") / "machine" / SOURCE).read_text())
     (versions.prefix / START).chmod(0o755)
@@ -40,7 +40,7 @@ def begin(versions: Versions, order: SwitchUpdate, to: str) -> None:
     sync_folder(versions.prefix)
 
 
-def look(versions: Versions) -> UpdateState:
+def get_state(versions: Versions) -> UpdateState:
     """Return the state of the trial. Raises MachineError."""
     folder = versions.prefix / TRIAL
     order_data = read_json(folder / "order")
@@ -65,7 +65,7 @@ def confirm(versions: Versions) -> None:
     write(versions.prefix / TRIAL / UpdatePhase.CONFIRMED, "\n")
 
 
-def give_back(versions: Versions, reason: str) -> None:
+def roll_back(versions: Versions, reason: str) -> None:
     """Roll back to the previous version. Raises OSError, MachineError."""
     folder = versions.prefix / TRIAL
     versions.switch(_line(folder / "from"))
@@ -82,13 +82,13 @@ def failed(versions: Versions) -> list[str]:
     return [str(digest) for digest in read_json(versions.prefix / FAILED).get("sha256", [])]
 
 
-def remember(versions: Versions, sha256: str) -> None:
+def mark_failed(versions: Versions, sha256: str) -> None:
     """Record a release as failed, so that it is refused from now on. Raises OSError."""
     kept = [*(version for version in failed(versions) if version != sha256), sha256]
     write(versions.prefix / FAILED, json.dumps({"sha256": kept[-MOST_FAILED:]}) + "\n")
 
 
-def forgive(versions: Versions, sha256: str) -> None:
+def clear_failed(versions: Versions, sha256: str) -> None:
     """Remove a release from the failed ones, since it has worked. Raises OSError."""
     kept = [version for version in failed(versions) if version != sha256]
     if kept != failed(versions):

@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 
 from nanny_ops.errors import ProxmoxGone
 from nanny_ops.machine.proxmox import guest_agent
-from nanny_ops.machine.proxmox.guest_agent import ERRAND, Ended
+from nanny_ops.machine.proxmox.guest_agent import COMMAND_TIMEOUT, Ended
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 
@@ -22,11 +22,11 @@ class VmExec:
     pace: Pace = PACE
     _guest: Guest | None = field(default=None)
 
-    def run(self, argv: Sequence[str], *, seconds: float = ERRAND) -> Ended:
+    def run(self, argv: Sequence[str], *, seconds: float = COMMAND_TIMEOUT) -> Ended:
         """Run a program to its end. Raises as :func:`nanny_ops.machine.proxmox.guest_agent.run`."""
         return self._there(lambda guest: guest_agent.run(self.api, guest, argv, seconds=seconds, pace=self.pace))
 
-    def sh(self, text: str, *arguments: str, seconds: float = ERRAND) -> Ended:
+    def sh(self, text: str, *arguments: str, seconds: float = COMMAND_TIMEOUT) -> Ended:
         """Run a POSIX sh script with its arguments. Raises as :meth:`run`."""
         return self.run(["sh", "-c", text, "sh", *arguments], seconds=seconds)
 

@@ -34,7 +34,7 @@ RUNNING, ENDED, GONE = 3, 4, 5
 
 #: Arguments: folder, bytes of stdout and stderr already read, maximum bytes to send of each. The state is read before
 #: the output, so no output follows once the run is reported as ended.
-LOOK = (
+POLL = (
     ALIVE
     + f"""
 more() {{

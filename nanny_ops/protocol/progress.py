@@ -25,7 +25,7 @@ class Meter:
         self.step = ""
         self.packages = self.all_packages = 0
 
-    def take(self, step: Mapping[str, Any]) -> None:
+    def record_step(self, step: Mapping[str, Any]) -> None:
         """Record that a step has started or ended."""
         name = step["name"]
         if name not in self._ahead:

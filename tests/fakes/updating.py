@@ -36,7 +36,7 @@ class UpdatingAgent:
     def __init__(self, folder: Path, *, healthy: bool = True, valid: bool = True, self_test: str = "exit 0") -> None:
         self.folder, self.healthy, self.valid = folder, healthy, valid
         self.versions = make_prefix(folder / "prefix")
-        trial.equip(self.versions)
+        trial.install_starter(self.versions)
         self.plane = FakeControlPlane(step=self.step)
         self.plane.rules.append(self.answer)
         self.run = FakeRun(self.versions.prefix, self_test=self_test)
@@ -96,7 +96,7 @@ class UpdatingAgent:
         if isinstance(verb, VerifySignature):
             return valid
         if isinstance(verb, TryUpdate):
-            return staging.rehearse(verb, find=lambda: self.versions)
+            return staging.self_test(verb, find=lambda: self.versions)
         stage = partial(
             staging.stage, run=self.run, verify=lambda _v: valid, processes=self.folder / "proc",
             free=lambda _folder: self.free,

@@ -23,7 +23,7 @@ TRIES = 3
 #: Cycles of usage data kept while the control plane is unreachable: one day.
 KEPT = 288
 #: Cycles for which the four legacy reports are sent to a control plane that lacks the inventory report.
-GUIDE = 12
+LEGACY_CYCLES = 12
 _NO_SUCH_ADDRESS = frozenset({404, 405, 501})
 _SPLIT = ("lxc", "qemu", "usage")
 
@@ -113,7 +113,7 @@ class Proxmox:
             return []
         log.info("event=inventory_unknown action='the reports of single objects are sent instead'")
         whole = self._acknowledged == 0
-        self._guide, self._acknowledged = GUIDE, 0
+        self._guide, self._acknowledged = LEGACY_CYCLES, 0
         return singles(found.values) if whole else []
 
     def _usage(self, values: dict[str, Any], at: str) -> Reading:

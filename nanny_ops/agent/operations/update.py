@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 #: The target of updates; distinct from those of patches, so a patch never waits for an update.
 TARGET = "agent"
 #: Seconds between two checks of a version on trial, and checks after which the agent stops waiting for it.
-POLL, LOOKS = 2.0, 450
+POLL, MAX_POLLS = 2.0, 450
 
 
 class Update:
@@ -65,10 +65,10 @@ class Update:
             if order.state is not State.STARTED:
                 session.started()
             async with session.held():
-                return await self._see(record, state, session)
+                return await self._await_result(record, state, session)
         if order.state is State.STARTED or record.status == Status.RUNNING:
             await _own(order, session)
-        ready = await self._judge(record, state)
+        ready = await self._check(record, state)
         if ready is not None:
             return ready
         await session.begin()
@@ -76,9 +76,9 @@ class Update:
             state = await self._stage(record, state, session)
             await self._machine.do(SwitchUpdate(order_id=order.id, claim=session.order.claim, sha256=record.sha256))
             session.started()  # not earlier: without a trial directory it can restart
-            return await self._see(record, state, session)
+            return await self._await_result(record, state, session)
 
-    async def _judge(self, record: UpdateRecord, state: UpdateState) -> Finding | None:
+    async def _check(self, record: UpdateRecord, state: UpdateState) -> Finding | None:
         """Refuse an update that may not start; return a finding if there is nothing to do."""
         forbidden = self._policy.refuses_operation(UPDATE, HOST) or self._policy.mistimed(self._now(), dry_run=False)
         if forbidden or state.owner:
@@ -125,12 +125,12 @@ class Update:
             raise Refused(Outcome.UPDATE_FAILED, f"The self-test of version {record.version} failed: {problem}")
         return state
 
-    async def _see(self, record: UpdateRecord, state: UpdateState, session: OrderSession) -> Finding:
+    async def _await_result(self, record: UpdateRecord, state: UpdateState, session: OrderSession) -> Finding:
         """Return the result of a switch.
 
         If the old version is still running, it exits so that the new one can start.
         """
-        for _ in range(LOOKS):
+        for _ in range(MAX_POLLS):
             state = await self._machine.do(LookUpdate())
             if state.phase is UpdatePhase.CONFIRMED and state.order_id == record.id:
                 return Finding(outcome=Outcome.OK, reason=f"Version {record.version} runs.")

@@ -52,7 +52,7 @@ async def read_progress(visit: Visit, order: Operation) -> Progress:
     steps = list({event.data["number"]: event.data for event in logged}.values())
     progress = Progress(order.id, order.status in OPEN, Meter(planned(patch.to_response(order))), steps)
     for step in steps:
-        progress.meter.take(step)
+        progress.meter.record_step(step)
     for stream in STREAMS:
         try:
             with contextlib.suppress(FileNotFoundError):  # the result has just replaced it, and causes a refresh

@@ -70,13 +70,13 @@ def dump(
     order = {"vmid": guest.vmid, "storage": storage, "mode": mode, "compress": "zstd", "remove": 0}
     upid = Upid.parse(api.post(f"nodes/{guest.node}/vzdump", **order))
 
-    def look() -> None:
+    def check_log() -> None:
         watch()
         if careful:
             _watch(api, upid, guest)
 
     try:
-        end = follow(api, upid, seconds, pace=pace, watch=look)
+        end = follow(api, upid, seconds, pace=pace, watch=check_log)
     except (BackupFreezes, cancelled):
         abort(api, upid, pace=pace)
         raise

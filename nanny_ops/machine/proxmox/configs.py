@@ -46,7 +46,7 @@ class Configs:
         """Start with an empty cache."""
         self._known: dict[Key, Known] = {}
 
-    def look(self, rows: Iterable[Entry], files: Pmxcfs, wall: float) -> list[Entry]:
+    def read_files(self, rows: Iterable[Entry], files: Pmxcfs, wall: float) -> list[Entry]:
         """Read the files that have changed; return the rows of guests whose files cannot be read."""
         unread = []
         for row in rows:
@@ -78,7 +78,7 @@ class Configs:
                 found[kind, vmid] = partial(get(str(row["node"])), path, current=1)
         return found
 
-    def take(self, rows: Iterable[Entry], answers: Mapping[Key, Any], wall: float) -> None:
+    def store(self, rows: Iterable[Entry], answers: Mapping[Key, Any], wall: float) -> None:
         """Store responses; after an error the old configuration is kept, except if a privilege is missing."""
         for row in rows:
             key = str(row["type"]), int(row["vmid"])
@@ -103,7 +103,7 @@ class Configs:
         conf = msgspec.json.decode(known.conf) if known.conf else None
         return conf, msgspec.json.decode(known.snapshots) if known.snapshots else None, known.line
 
-    def doubt(self) -> None:
+    def retry_forbidden(self) -> None:
         """Read configurations again for which a privilege was missing."""
         self._known = {key: known for key, known in self._known.items() if known.line.state != "forbidden"}
 

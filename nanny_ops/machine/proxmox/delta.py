@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 #: Fields that change constantly and are sent with the usage anyway.
-_RESTLESS = {"uptime"}
+_VOLATILE = {"uptime"}
 
 
 class Delta:
@@ -33,6 +33,6 @@ class Delta:
 
     def changed(self, key: str, body: Mapping[str, Any]) -> bool:
         """Add an object to this report and return whether it must be sent."""
-        rested = {name: value for name, value in body.items() if name not in _RESTLESS}
+        rested = {name: value for name, value in body.items() if name not in _VOLATILE}
         self._sent[key] = hash(msgspec.json.encode(rested))
         return self._arrived.get(key) != self._sent[key]

@@ -36,7 +36,7 @@ READ, LONGEST_FILE = 786_432, 16 * 1024 * 1024
 #: First and maximum seconds between two status requests.
 FIRST_PAUSE, LONGEST_PAUSE = 0.1, 2.0
 #: Seconds between two pings, and time limit of short commands in the guest.
-PING, ERRAND = 2.0, 60.0
+PING, COMMAND_TIMEOUT = 2.0, 60.0
 #: Status with which Proxmox VE reports that the worker process of the call died.
 _WORKER_DIED = 596
 _APPEND = 'cat "$1" >> "$2" && rm -f "$1"'
@@ -111,11 +111,11 @@ def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = P
     _write(api, guest, path, pieces[0])
     for piece in pieces[1:]:
         _write(api, guest, f"{path}.part", piece)
-        done = run(api, guest, ["sh", "-c", _APPEND, "sh", f"{path}.part", path], seconds=ERRAND, pace=pace)
+        done = run(api, guest, ["sh", "-c", _APPEND, "sh", f"{path}.part", path], seconds=COMMAND_TIMEOUT, pace=pace)
         if done.exit_code != 0:
             stderr = done.stderr.decode("utf-8", "replace").strip()[:300]
             raise GuestFileDamaged(f"{path} in {guest} could not be written completely: {stderr}", path=path)
-    done = run(api, guest, ["sha256sum", path], seconds=ERRAND, pace=pace)
+    done = run(api, guest, ["sha256sum", path], seconds=COMMAND_TIMEOUT, pace=pace)
     if done.stdout.split()[:1] != [hashlib.sha256(data).hexdigest().encode()]:
         raise GuestFileDamaged(f"{path} in {guest} differs from the data that was written.", path=path)
 

@@ -23,7 +23,7 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.proxmox import ha, quorum
 from nanny_ops.machine.proxmox.guest_location import Guest as Guest
-from nanny_ops.machine.proxmox.task import LOOKING, PACE, Api, Pace, TaskEnd, Upid, abort, follow
+from nanny_ops.machine.proxmox.task import PACE, READ_ONLY_TASKS, Api, Pace, TaskEnd, Upid, abort, follow
 
 log = logging.getLogger(__name__)
 #: Extra seconds for a task beyond the time limit of the guest.
@@ -150,7 +150,7 @@ def busy(api: Api, guest: Guest) -> str:
         return f"it is locked ({lock})"
     active = api.get(f"nodes/{guest.node}/tasks", source="active", vmid=guest.vmid)
     running = [row for row in active or [] if "endtime" not in row and str(row.get("id")) == str(guest.vmid)]
-    changing = [str(row.get("type")) for row in running if row.get("type") not in LOOKING]
+    changing = [str(row.get("type")) for row in running if row.get("type") not in READ_ONLY_TASKS]
     return f"the task {changing[0]} is running" if changing else ""
 
 

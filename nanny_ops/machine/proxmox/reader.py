@@ -85,8 +85,8 @@ class Reader:
         self._delta.begin(order.acknowledged)
         if order.doubts_rights:
             self._rights_at = float("-inf")
-            self._keeper.doubt()
-            self._configs.doubt()
+            self._keeper.retry_forbidden()
+            self._configs.retry_forbidden()
         try:
             values = self._values(order, ledger, until)
         finally:
@@ -125,7 +125,7 @@ class Reader:
         self._learn(answers, ledger)
         status, rows = answers["status"], answers["resources"]
         if not isinstance(rows, ProxmoxError):
-            self._doubt(rows.rows, "rights" in answers, ledger, until)
+            self._recheck_privileges(rows.rows, "rights" in answers, ledger, until)
         if not isinstance(status, ProxmoxError):
             local = facts.local_node(status)
             self._node = str(local["name"]) if local else self._node
@@ -146,7 +146,7 @@ class Reader:
         nodes = gather({"nodes": partial(self._api.get, "nodes")}, until, tick=self._tick)["nodes"]
         return facts.node_by_certificate([] if isinstance(nodes, ProxmoxError) else nodes or [], self._api.peer)
 
-    def _doubt(self, rows: Sequence[Entry], sure: bool, ledger: DataQuality, until: float) -> None:
+    def _recheck_privileges(self, rows: Sequence[Entry], sure: bool, ledger: DataQuality, until: float) -> None:
         """Read the privileges again if an object has left the list, since a revoked privilege looks the same."""
         listed = frozenset(str(row.get("id")) for row in rows)
         if self._listed - listed and not sure:
@@ -190,7 +190,7 @@ class Reader:
             elif isinstance(answer, ProxmoxError):
                 report.ledger.note("tasks", node, of_error(answer))
             else:
-                failed, about = self._tasks.take(node, with_fields(answer, "upid", "node"))
+                failed, about = self._tasks.store(node, with_fields(answer, "upid", "node"))
                 report.tasks(node, failed, self._rights.missing(f"/nodes/{node}", "Sys.Audit"))
                 touched |= about
         return touched
@@ -198,10 +198,10 @@ class Reader:
     def _configurations(self, guests: Sequence[Entry], place: Scope, until: float, touched: set[int]) -> None:
         wall, unread = self._now(), list(guests)
         if self._files is not None and self._files.node() == place.node:
-            unread = self._configs.look(guests, self._files, wall)
+            unread = self._configs.read_files(guests, self._files, wall)
         readable = [row for row in unread if place.answers(str(row["node"]))]
         calls = self._configs.calls(readable, self._get, self._cycle, touched)
-        self._configs.take(readable, gather(calls, until, tick=self._tick), wall)
+        self._configs.store(readable, gather(calls, until, tick=self._tick), wall)
 
     def _slower(self, report: Report, guests: Sequence[Entry], until: float, touched: set[int]) -> None:
         place = report.scope
@@ -219,7 +219,7 @@ class Reader:
         now = self._tick()
         due = self._keeper.due(wanted, now) + self._keeper.due(of_guests, now)[: self._slow]
         calls = self._keeper.calls(due, self._get, self._rights, self._release, now)
-        self._keeper.take(gather(calls, until, tick=self._tick), self._tick(), self._now())
+        self._keeper.store(gather(calls, until, tick=self._tick), self._tick(), self._now())
 
     def _guest_sections(
         self, guests: Sequence[Entry], place: Scope, touched: set[int]

@@ -67,7 +67,7 @@ class SectionCache:
                 calls[section, subject] = partial(_read, section, get(subject.node), subject)
         return calls
 
-    def take(self, answers: Mapping[Turn, Any], tick: float, wall: float) -> None:
+    def store(self, answers: Mapping[Turn, Any], tick: float, wall: float) -> None:
         """Store responses; after an error the last good one is kept as ``stale``."""
         for (section, subject), answer in answers.items():
             if isinstance(answer, ProxmoxGone):
@@ -103,7 +103,7 @@ class SectionCache:
         if key in self._kept:
             self._kept[key] = replace(self._kept[key], tried=float("-inf"))
 
-    def doubt(self) -> None:
+    def retry_forbidden(self) -> None:
         """Read all sections again in the next cycle for which a privilege was missing."""
         for key, kept in self._kept.items():
             if kept.line.state == "forbidden":

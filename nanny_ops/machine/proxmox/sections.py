@@ -71,7 +71,7 @@ class Section:
     def lacks(self, subject: Subject, rights: Permissions, release: str) -> tuple[str, str]:
         """Return the missing privilege and its path, both empty if none is missing."""
         place = self.on.format(node=subject.node, vmid=subject.vmid)
-        needed = in_words_of(release, self.privileges)
+        needed = privilege_names(release, self.privileges)
         if needed and (missing := rights.missing(place, *needed)):
             return missing, place
         lacking = (item for item in self.everywhere if rights.missing_below(*item))
@@ -207,7 +207,7 @@ UNCOVERED = Section("guest.backup_jobs", HOUR, _uncovered, "/", AUDIT)
 VOTES = Section("cluster.votes", 6 * HOUR, lambda get, _: cluster.votes(get("cluster/config/nodes") or []), "/", AUDIT)
 
 
-def in_words_of(release: str, privileges: tuple[str, ...]) -> tuple[str, ...]:
+def privilege_names(release: str, privileges: tuple[str, ...]) -> tuple[str, ...]:
     """Return the privileges by their names in a release: before 9, one covered all functions of guest agents."""
     old = release.partition(".")[0] in {"6", "7", "8"}
     return (

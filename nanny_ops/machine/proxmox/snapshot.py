@@ -67,7 +67,7 @@ def create(
     if not possible(api, guest):
         raise SnapshotImpossible(f"A storage of {guest} does not support snapshots.")
     parameters = {"snapname": name, "description": description[:LONGEST_DESCRIPTION]}
-    end = _conduct(api, guest, lambda: api.post(f"{guest.path}/snapshot", **parameters), seconds, pace)
+    end = _run_task(api, guest, lambda: api.post(f"{guest.path}/snapshot", **parameters), seconds, pace)
     made = next((snapshot for snapshot in listing(api, guest) if snapshot.name == name), None)
     if made is None:
         raise TaskFailed(f"The task succeeded, but {guest} has no snapshot {name}.", upid=end.upid)
@@ -84,7 +84,7 @@ def rollback(
     """
     _own(name)
     _check_newest(api, guest, name)
-    _conduct(api, guest, lambda: api.post(f"{guest.path}/snapshot/{name}/rollback"), seconds, pace)
+    _run_task(api, guest, lambda: api.post(f"{guest.path}/snapshot/{name}/rollback"), seconds, pace)
     if run_after:
         start(api, guest, pace=pace)
         await_idle(api, guest, IDLE, pace=pace)
@@ -134,7 +134,7 @@ def delete(api: Api, guest: Guest, name: str, *, seconds: float = SECONDS, pace:
     """
     _own(name)
     try:
-        end = _conduct(api, guest, lambda: api.delete(f"{guest.path}/snapshot/{name}"), seconds, pace)
+        end = _run_task(api, guest, lambda: api.delete(f"{guest.path}/snapshot/{name}"), seconds, pace)
     except ProxmoxError as error:
         text = str(error.details.get("exit_status", error.details.get("reason", "")))
         if not _MISSING.search(text):
@@ -159,7 +159,7 @@ def _own(name: str) -> None:
         )
 
 
-def _conduct(api: Api, guest: Guest, order: Callable[[], Any], seconds: float, pace: Pace) -> TaskEnd:
+def _run_task(api: Api, guest: Guest, order: Callable[[], Any], seconds: float, pace: Pace) -> TaskEnd:
     """Start a task when the guest is idle, follow it, and wait until the guest is idle again."""
     await_idle(api, guest, IDLE, pace=pace)
     end = follow(api, Upid.parse(order()), seconds, pace=pace)

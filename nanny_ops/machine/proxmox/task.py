@@ -26,7 +26,7 @@ PAGE, MOST_LINES = 500, 5000
 #: Lines of the log that are stored with a failure.
 TAIL = 20
 #: Tasks about a guest that do not change it: open consoles, and copies out of a container.
-LOOKING = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell", "pull_file"})
+READ_ONLY_TASKS = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell", "pull_file"})
 _UPID = re.compile(
     r"UPID:(?P<node>[A-Za-z0-9][A-Za-z0-9-]*):[0-9A-F]{8,}:[0-9A-F]{8,}:(?P<started>[0-9A-F]{8}):"
     r"(?P<kind>[^:\s/]+):(?P<about>[^:\s/]*):(?P<user>[^:\s/]+):"

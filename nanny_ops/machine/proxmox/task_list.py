@@ -5,12 +5,12 @@ from typing import Any
 
 from nanny_ops.machine.proxmox import cluster
 from nanny_ops.machine.proxmox.guest import whole
-from nanny_ops.machine.proxmox.task import LOOKING
+from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
 
 #: Maximum number of tasks in a request.
 LIMIT = 500
 #: Tasks that do not change a guest.
-_LOOKING = LOOKING | {"aptupdate", "download"}
+_READ_ONLY = READ_ONLY_TASKS | {"aptupdate", "download"}
 
 
 class TaskList:
@@ -26,7 +26,7 @@ class TaskList:
         since = {"since": self._since[node]} if node in self._since else {}
         return {"source": "all", "limit": LIMIT, **since}
 
-    def take(self, node: str, entries: Sequence[Mapping[str, Any]]) -> tuple[list[dict[str, Any]], set[int]]:
+    def store(self, node: str, entries: Sequence[Mapping[str, Any]]) -> tuple[list[dict[str, Any]], set[int]]:
         """Return the tasks that have failed since the last call, and the guests of tasks that have ended."""
         first, seen = node not in self._since, self._seen.get(node, set())
         ended = [entry for entry in entries if entry.get("endtime") and str(entry["upid"]) not in seen]
@@ -39,5 +39,5 @@ class TaskList:
             for entry in entries
             if entry.get("endtime") and whole(entry.get("starttime")) >= self._since[node]
         }
-        touched = {whole(entry.get("id")) for entry in ended if entry.get("type") not in _LOOKING} - {0}
+        touched = {whole(entry.get("id")) for entry in ended if entry.get("type") not in _READ_ONLY} - {0}
         return [cluster.task(entry) for entry in ended if cluster.failed(entry)], set() if first else touched

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.machine.run import Done
-from nanny_ops.machine.target import MARGIN, Call, Problem, Standing
+from nanny_ops.machine.target import MARGIN, Call, Problem, RunState
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes import question_round
 from tests.fakes.guest_node import NODE, GuestNode
@@ -184,15 +184,15 @@ class Inside:
     def unstage(self, call: Call) -> None:
         self._errand(f"unstage {call.job_id}")
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         self._errand(f"standing {job_id}")
         self.room.settle()
         run = self.room.programs.get(job_id)
         if self._unusable():
-            return Standing.UNHEARD
+            return RunState.UNHEARD
         if run is None or run.gone or self.room.host:
-            return Standing.GONE
-        return Standing.ENDED if run.over else Standing.RUNNING
+            return RunState.GONE
+        return RunState.ENDED if run.over else RunState.RUNNING
 
     def command(self, argv: Sequence[str], seconds: float) -> Done:
         del seconds

@@ -162,4 +162,4 @@ def _main(supervisor: Supervisor, broken: list[str]) -> None:
         supervisor.supervise()
     except Exception as wrong:  # noqa: BLE001  as the process's own last handler does
         broken.append(repr(wrong))
-        supervisor.confess(wrong)
+        supervisor.record_crash(wrong)

@@ -309,7 +309,7 @@ def test_a_full_disk_does_not_silence_the_agent(tmp_path: Path) -> None:
 def test_a_place_that_takes_no_token_is_told_before_a_person_is_asked(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(SpoolError, match="cannot be written"):
-        TokenStore(tmp_path / "file" / "token.json").rehearse()
+        TokenStore(tmp_path / "file" / "token.json").check_writable()
     store = TokenStore(tmp_path / "state" / "token.json")
-    store.rehearse()
+    store.check_writable()
     assert list(store.path.parent.iterdir()) == []

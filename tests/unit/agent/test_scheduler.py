@@ -69,12 +69,12 @@ def test_a_clock_that_jumps_silences_nothing(jump: timedelta, caplog: pytest.Log
         scheduler = Scheduler([tick], now=now, monotonic=lambda: passed[0])
         scheduler.start()
         passed[0] = 29.0
-        assert not scheduler.look_at_clock()
+        assert not scheduler.check_clock()
         jumped[0] = jump
-        assert scheduler.look_at_clock()
+        assert scheduler.check_clock()
         wait = scheduler._scheduler.get_job("a").next_run_time - now()
         assert timedelta() <= wait <= timedelta(seconds=35)
-        assert not scheduler.look_at_clock()
+        assert not scheduler.check_clock()
         scheduler.stop()
         await asyncio.sleep(0)
 
@@ -91,7 +91,7 @@ def test_a_tick_can_be_wanted_now() -> None:
 
         scheduler = Scheduler([Tick(name="proxmox", seconds=3600, run=tick, at_once=False)])
         scheduler.start()
-        scheduler.hasten("proxmox")
+        scheduler.run_now("proxmox")
         await asyncio.wait_for(ran.wait(), 5)
         scheduler.stop()
 

@@ -28,7 +28,7 @@ class Dependencies:
 
     def start(self) -> StaticToken:
         token = StaticToken(self.read, self.ask, self.kept, lambda: self.now)
-        token.hear(self.learn)
+        token.on_response(self.learn)
         return token
 
     def read(self) -> str:
@@ -55,7 +55,7 @@ def test_it_learns_for_whom_it_speaks_and_remembers_without_the_secret(dependenc
     assert dependencies.token.agent_id == ""
     asyncio.run(dependencies.token.identify())
     assert (dependencies.token.agent_id, len(dependencies.learned)) == ("agent-1", 1)
-    dependencies.token.hear(dependencies.learn)
+    dependencies.token.on_response(dependencies.learn)
     asyncio.run(dependencies.token.access())
     assert len(dependencies.learned) == 2
     assert b"nsk_one" not in dependencies.kept.read_bytes()

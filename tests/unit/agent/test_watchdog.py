@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from nanny_ops.agent.watchdog import Pulse, feed
+from nanny_ops.agent.watchdog import Heartbeats, feed
 
 
 class Clock:
@@ -16,7 +16,7 @@ class Clock:
 
 def test_a_loop_that_falls_silent_is_late() -> None:
     clock = Clock()
-    pulse = Pulse(clock)
+    pulse = Heartbeats(clock)
     link, drain = pulse.expect("link", 10), pulse.expect("drain", 30)
     clock.now = 20
     drain()
@@ -31,7 +31,7 @@ def test_a_loop_that_falls_silent_is_late() -> None:
 
 def test_nothing_is_fed_while_a_loop_is_late(caplog: pytest.LogCaptureFixture) -> None:
     clock, fed = Clock(), []
-    pulse = Pulse(clock)
+    pulse = Heartbeats(clock)
     beat = pulse.expect("link", 10)
 
     async def sleep(seconds: float) -> None:

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from nanny_ops.machine.key_trust import Word, first, learn
+from nanny_ops.machine.key_trust import EndorsementCheck, first, learn
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.trusted_keys import TrustedKey
 from nanny_ops.protocol.signature import Endorsement, SigningKey, encode, key_id
@@ -19,7 +19,9 @@ def told(name: str, *by: str, retired: bool = False) -> SigningKey:
     )
 
 
-def drive(known: list[TrustedKey], offered: list[SigningKey], *, hold: bool = True) -> tuple[list[str], list[Word]]:
+def drive(
+    known: list[TrustedKey], offered: list[SigningKey], *, hold: bool = True
+) -> tuple[list[str], list[EndorsementCheck]]:
     rules, asked = learn(known, offered, Policy(), NOON), []
     try:
         word = next(rules)

@@ -14,10 +14,10 @@ from nanny_ops.machine.launcher import (
     PRIVATE,
     choose,
     detached,
-    errand_argv,
     read_version,
     transient,
     unit_argv,
+    unsandboxed_argv,
 )
 
 
@@ -78,13 +78,13 @@ def test_the_next_supervisor_of_a_job_has_a_name_of_its_own(tmp_path: Path) -> N
 
 
 def test_an_errand_has_its_environment_and_a_limit() -> None:
-    argv = errand_argv(["pct", "exec"], 3.5, {"PATH": "/usr/bin", "LC_ALL": "C"})
+    argv = unsandboxed_argv(["pct", "exec"], 3.5, {"PATH": "/usr/bin", "LC_ALL": "C"})
     assert argv[-3:] == ["--", "pct", "exec"]
     assert {"--wait", "--pipe", "--property=RuntimeMaxSec=4", "--setenv=PATH=/usr/bin"} < set(argv)
 
 
 def test_systemd_is_given_no_variable_to_replace() -> None:
-    argv = errand_argv(["sh", "-c", 'kill "$1" ${2:-}'], 3.5, {"PATH": "/usr/bin"})
+    argv = unsandboxed_argv(["sh", "-c", 'kill "$1" ${2:-}'], 3.5, {"PATH": "/usr/bin"})
     assert argv[-1] == 'kill "$$1" $${2:-}'
 
 

@@ -36,7 +36,7 @@ def do(verb: UpdateVerb, versions: Versions, owner: str = "") -> UpdateState:
 def test_an_update_from_the_first_look_to_the_last(tmp_path: Path, versions: Versions) -> None:
     order = release(tmp_path, "2.0")
     switch = SwitchUpdate(order_id="update-1", claim="c", sha256=order.sha256)
-    trial.remember(versions, order.sha256)
+    trial.mark_failed(versions, order.sha256)
     assert do(LookUpdate(), versions).phase is UpdatePhase.NONE
     with pytest.raises(MachineError):
         do(switch, versions)
@@ -90,7 +90,7 @@ def test_a_version_that_was_given_back_tells_so_until_it_is_told(tmp_path: Path,
     order = release(tmp_path, "2.0")
     do(order, versions)
     do(SwitchUpdate(order_id="update-1", claim="c", sha256=order.sha256), versions)
-    trial.give_back(versions, "It did not come up.")
+    trial.roll_back(versions, "It did not come up.")
     state = do(LookUpdate(), versions)
     assert (state.phase, state.current, state.reason) == (UpdatePhase.RETURNED, "1.0", "It did not come up.")
     assert do(EndUpdate(order_id="update-1", failed=order.sha256), versions).failed == [order.sha256]

@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.errors import GuestAgentSilent, GuestStopped, MachineError
 from nanny_ops.machine.container_scripts import NEEDED
 from nanny_ops.machine.proxmox.guest_agent import Ended
-from nanny_ops.machine.qemu_client import PATIENCE, PIECE, Session
+from nanny_ops.machine.qemu_client import PIECE, STOPPED_GRACE, Session
 from nanny_ops.machine.run import run
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
@@ -125,7 +125,7 @@ def test_a_machine_that_stays_off_is_given_up(tmp_path: Path) -> None:
     one.tick, one.sleep = clock.tick, clock.pause
     end = one.follow()
     assert isinstance(end, Problem)
-    assert (end.outcome, clock.tick() > PATIENCE) == (Outcome.TARGET_STOPPED, True)
+    assert (end.outcome, clock.tick() > STOPPED_GRACE) == (Outcome.TARGET_STOPPED, True)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.machine.run import Done, signal_session
 from nanny_ops.machine.script_run import ScriptRun, Verdict
 from nanny_ops.machine.shebang import Interpreter
-from nanny_ops.machine.target import Call, Problem, Standing, choose
+from nanny_ops.machine.target import Call, Problem, RunState, choose
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.fake_pct import FakePct
 
@@ -96,15 +96,15 @@ class Untidy:
 @pytest.mark.parametrize(
     ("standing", "problem", "outcome"),
     [
-        (Standing.ENDED, None, Outcome.TIMED_OUT),
-        (Standing.GONE, None, Outcome.TIMED_OUT),
-        (Standing.RUNNING, None, Outcome.UNKNOWN),
-        (Standing.UNHEARD, None, Outcome.UNKNOWN),
-        (Standing.UNHEARD, Problem(Outcome.TARGET_LOST, "It was stopped."), Outcome.TIMED_OUT),
+        (RunState.ENDED, None, Outcome.TIMED_OUT),
+        (RunState.GONE, None, Outcome.TIMED_OUT),
+        (RunState.RUNNING, None, Outcome.UNKNOWN),
+        (RunState.UNHEARD, None, Outcome.UNKNOWN),
+        (RunState.UNHEARD, Problem(Outcome.TARGET_LOST, "It was stopped."), Outcome.TIMED_OUT),
     ],
 )
 def test_a_script_whose_end_cannot_be_seen_is_not_said_to_have_ended(
-    tmp_path: Path, standing: Standing, problem: Problem | None, outcome: Outcome
+    tmp_path: Path, standing: RunState, problem: Problem | None, outcome: Outcome
 ) -> None:
     done = Done(argv=(), exit_code=-9, stdout=b"", stderr=b"", timed_out=True, seconds=60)
     target = Still(standing, problem)
@@ -125,7 +125,7 @@ def test_a_script_whose_end_cannot_be_seen_is_not_said_to_have_ended(
 class Still:
     """A container that stands still, or is told to."""
 
-    def __init__(self, standing: Standing, problem: Problem | None) -> None:
+    def __init__(self, standing: RunState, problem: Problem | None) -> None:
         self._standing, self._problem, self.tidied = standing, problem, False
 
     def stage(self, call: Call) -> None:
@@ -144,7 +144,7 @@ class Still:
     def halt(self, job_id: str) -> None:
         del job_id
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         del job_id
         return self._standing
 

@@ -110,9 +110,9 @@ def test_too_little_room_is_told_before_anything_is_written(tmp_path: Path, vers
 
 def test_a_staged_version_tries_itself(tmp_path: Path, versions: Versions) -> None:
     name = stage(release(tmp_path, "2.0"), versions, FakeRun(versions.prefix, self_test="echo no module >&2; exit 1"))
-    assert staging.rehearse(TryUpdate(version=name), find=lambda: versions).problem == "no module"
+    assert staging.self_test(TryUpdate(version=name), find=lambda: versions).problem == "no module"
     with pytest.raises(MachineError):
-        staging.rehearse(TryUpdate(version="../../bin"), find=lambda: versions)
+        staging.self_test(TryUpdate(version="../../bin"), find=lambda: versions)
 
 
 def test_archives_are_the_same_for_the_same_content() -> None:

@@ -14,12 +14,12 @@ def test_a_silence_is_noticed_once_and_ends_with_a_word(tmp_path: Path) -> None:
     silence = StallDetector([out, tmp_path / "stderr"], limit=60, cap=1000, noticed=told.append, tick=lambda: now[0])
     silence.over = lambda: told.append(0)
     for _ in range(30):
-        silence.look()
+        silence.poll()
         now[0] += 10
     assert told == [60]
     out.write_text("a word\n")
     for _ in range(8):
-        silence.look()
+        silence.poll()
         now[0] += 10
     assert told == [60, 0, 60]
     assert silence.longest == 290
@@ -31,7 +31,7 @@ def test_no_limit_and_a_full_file_are_never_noticed(tmp_path: Path) -> None:
     for limit, cap in ((0, 1000), (60, 10)):
         silence = StallDetector([tmp_path / "stdout"], limit, cap, told.append, tick=lambda: now[0])
         for _ in range(20):
-            silence.look()
+            silence.poll()
             now[0] += 10
     assert told == []
 

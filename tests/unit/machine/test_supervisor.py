@@ -285,7 +285,7 @@ def test_a_broken_supervisor_leaves_a_result_and_its_trace(tmp_path, pct):
     order = make(tmp_path, "echo '[]'")
     jobs.start(tmp_path / "jobs", order, launch=lambda *_: None)
     directory = tmp_path / "jobs" / order.job_id
-    Supervisor(directory, pct.environ, job_store.seal(order)).confess(RuntimeError("boom"))
+    Supervisor(directory, pct.environ, job_store.seal(order)).record_crash(RuntimeError("boom"))
     result = jobs.get_state(tmp_path / "jobs", order.job_id).result
     assert result is not None
     assert result.outcome == "agent_error"
@@ -363,7 +363,7 @@ def test_a_broken_supervisor_leaves_a_result_though_its_trace_cannot_be_written(
     jobs.start(tmp_path / "jobs", order, launch=lambda *_: None)
     directory = tmp_path / "jobs" / order.job_id
     (directory / "supervisor.log").mkdir()
-    Supervisor(directory, pct.environ, job_store.seal(order)).confess(RuntimeError("boom"))
+    Supervisor(directory, pct.environ, job_store.seal(order)).record_crash(RuntimeError("boom"))
     result = jobs.get_state(tmp_path / "jobs", order.job_id).result
     assert result is not None
     assert "boom" in result.reason

@@ -9,7 +9,7 @@ import pytest
 
 from nanny_ops.machine.run import Done, run
 from nanny_ops.machine.shebang import parse
-from nanny_ops.machine.target import ERRAND, Call, Here, Lxc, choose, folder
+from nanny_ops.machine.target import PCT_TIMEOUT, Call, Here, Lxc, choose, folder
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.fake_pct import FakePct
 
@@ -143,7 +143,7 @@ def test_a_frozen_container_is_named_within_the_errand_deadline(tmp_path):
     assert problem.outcome is Outcome.TARGET_STOPPED
     assert "frozen" in problem.reason
     assert len(asked) == 1
-    assert asked[0][1]["timeout"] == ERRAND
+    assert asked[0][1]["timeout"] == PCT_TIMEOUT
 
 
 def test_a_full_disk_in_the_container_is_named(tmp_path):

@@ -12,7 +12,7 @@ from nanny_ops.errors import VerbRefused
 from nanny_ops.machine import boot
 from nanny_ops.machine.job_store import supervised, write_order, write_result
 from nanny_ops.machine.session import mark
-from nanny_ops.machine.target_busy import at_work, demand_free, recover_lost, without_supervisor
+from nanny_ops.machine.target_busy import demand_free, recover_lost, running_jobs, without_supervisor
 from nanny_ops.machine.verbs import Job, JobResult, PruneJob, RebootJob, ScriptJob
 from nanny_ops.protocol.prune import Doomed
 
@@ -34,12 +34,12 @@ def put(jobs: Path, job: Job, *files: str, **contents: str) -> Path:
 
 def test_only_what_runs_counts(tmp_path: Path) -> None:
     jobs = tmp_path / "jobs"
-    assert at_work(jobs) == []
+    assert running_jobs(jobs) == []
     folder = put(jobs, replace(JOB, job_id="old"), "started")
-    assert at_work(jobs) == []  # lost: nothing supervises it
+    assert running_jobs(jobs) == []  # lost: nothing supervises it
     with supervised(folder) as alone:
         assert alone
-        assert [one.job_id for one in at_work(jobs)] == ["old"]
+        assert [one.job_id for one in running_jobs(jobs)] == ["old"]
         with pytest.raises(VerbRefused, match="job old of guest 101 is not over") as found:
             demand_free(jobs, JOB)
         assert found.value.details["outcome"] == "blocked"
@@ -51,7 +51,7 @@ def test_only_what_runs_counts(tmp_path: Path) -> None:
         demand_free(jobs, replace(REBOOT, vmid=102))
     demand_free(jobs, HOST)
     write_result(folder, JobResult(outcome="ok", reason=""))
-    assert at_work(jobs) == []
+    assert running_jobs(jobs) == []
 
 
 def test_a_job_that_has_not_reached_its_script_runs_too(tmp_path: Path) -> None:

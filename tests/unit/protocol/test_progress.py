@@ -11,14 +11,14 @@ def test_steps_and_packages_fill_it() -> None:
     meter = Meter(["preflight", "script", "restore", "release"])
     shares = [meter.share]
     for step in ({"name": "preflight", "outcome": "ok"}, {"name": "script", "outcome": "running"}):
-        meter.take(step)
+        meter.record_step(step)
     shares.append(meter.share)
     for line in ("2 upgraded, 0 newly installed, 0 to remove", "Setting up bash (5.2-2) ..."):
         meter.read(line)
     assert meter.words == "script, package 1 of 2"
     shares.append(meter.share)
     for name in ("script", "restore", "release", "hook-9"):
-        meter.take({"name": name, "outcome": "ok"})
+        meter.record_step({"name": name, "outcome": "ok"})
     assert [*shares, meter.share] == [0, 0.25, 0.375, 1.0]
 
 

@@ -11,7 +11,7 @@ import httpx
 import msgspec
 import pytest
 
-from nanny_ops.agent.collectors.proxmox import GUIDE, KEPT, PART, Proxmox, parts
+from nanny_ops.agent.collectors.proxmox import KEPT, LEGACY_CYCLES, PART, Proxmox, parts
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.verbs import ProxmoxAccess, ProxmoxReading, ReadProxmox
@@ -138,7 +138,7 @@ def test_while_the_control_plane_is_away_usage_is_kept_and_the_rest_told_anew(tm
 def test_a_control_plane_that_knows_only_the_guide_gets_one_report_per_object(tmp_path: Path, status: int) -> None:
     machine = Machine(tmp_path)
     control, inventory = control_with(refuse(status))
-    cycles = run(machine, control, GUIDE + 1)
+    cycles = run(machine, control, LEGACY_CYCLES + 1)
     assert [(one.path, one.subject) for one in cycles[0]] == [
         ("/api/proxmox/cluster", "cluster/c"),
         ("/api/proxmox/node", "node/pve1"),

@@ -20,7 +20,7 @@ def test_the_new_version_reports_that_it_runs(tmp_path: Path) -> None:
     agent = UpdatingAgent(tmp_path)
     agent.until_done()
     assert (outcomes(agent), agent.current) == (["ok"], "2.0")
-    assert trial.look(agent.versions).phase is UpdatePhase.NONE
+    assert trial.get_state(agent.versions).phase is UpdatePhase.NONE
     assert not list(tmp_path.glob("release-*"))
     agent.order("update-2")
     agent.until_done()

@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.run import Done
 from nanny_ops.machine.script_run import Verdict
-from nanny_ops.machine.target import Call, Standing
+from nanny_ops.machine.target import Call, RunState
 from nanny_ops.machine.verbs import ScriptJob
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
@@ -63,9 +63,9 @@ class FakeTarget:
     def halt(self, job_id: str) -> None:
         self.halted.append(job_id)
 
-    def standing(self, job_id: str) -> Standing:
+    def run_state(self, job_id: str) -> RunState:
         del job_id
-        return Standing.GONE
+        return RunState.GONE
 
 
 @dataclass

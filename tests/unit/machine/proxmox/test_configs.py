@@ -19,8 +19,8 @@ def asked(configs: Configs, row: dict[str, Any], cycle: int = 1, touched: frozen
 
 def known(answer: Any) -> Configs:
     configs = Configs()
-    configs.take([ROW], {("lxc", 101): {"hostname": "h", "memory": 64}}, 1000.0)
-    configs.take([ROW], {("lxc", 101): answer}, 2000.0)
+    configs.store([ROW], {("lxc", 101): {"hostname": "h", "memory": 64}}, 1000.0)
+    configs.store([ROW], {("lxc", 101): answer}, 2000.0)
     return configs
 
 

@@ -36,19 +36,19 @@ def due(keeper: SectionCache, now: float) -> bool:
 def test_each_answer_has_its_state_and_its_time(answer: object, word: str, again: float) -> None:
     keeper = SectionCache()
     assert (state(keeper), due(keeper, 0.0)) == ("failed", True)
-    keeper.take({(SECTION, NODE): answer}, 0.0, 1000.0)
+    keeper.store({(SECTION, NODE): answer}, 0.0, 1000.0)
     assert state(keeper) == word
     assert (due(keeper, again - 1), due(keeper, again)) == (False, True)
 
 
 def test_beside_a_failure_the_old_answer_is_told_as_stale_and_beside_a_refusal_it_is_not() -> None:
     keeper = SectionCache()
-    keeper.take({(SECTION, NODE): {"x": 1}}, 0.0, 1000.0)
-    keeper.take({(SECTION, NODE): ProxmoxError("odd.")}, 1.0, 2000.0)
+    keeper.store({(SECTION, NODE): {"x": 1}}, 0.0, 1000.0)
+    keeper.store({(SECTION, NODE): ProxmoxError("odd.")}, 1.0, 2000.0)
     ledger = DataQuality()
     assert keeper.get_fields(ledger, SECTION, NODE) == {"x": 1}
     assert (ledger.facts()[0]["state"], ledger.facts()[0]["at"]) == ("stale", "1970-01-01T00:16:40.000Z")
-    keeper.take({(SECTION, NODE): refused(403, "Permission check failed (/, Sys.Audit)")}, 2.0, 3000.0)
+    keeper.store({(SECTION, NODE): refused(403, "Permission check failed (/, Sys.Audit)")}, 2.0, 3000.0)
     assert keeper.get_fields(DataQuality(), SECTION, NODE) == {}
 
 
@@ -60,8 +60,8 @@ def test_what_the_token_lacks_is_noted_and_not_asked() -> None:
 
 def test_a_guest_that_is_gone_is_dropped_and_what_waited_longest_comes_first() -> None:
     keeper, other = SectionCache(), Subject("m")
-    keeper.take({(SECTION, NODE): {"x": 1}, (SECTION, other): {"x": 1}}, 0.0, 0.0)
-    keeper.take({(SECTION, NODE): ProxmoxGone()}, 0.0, 0.0)
+    keeper.store({(SECTION, NODE): {"x": 1}, (SECTION, other): {"x": 1}}, 0.0, 0.0)
+    keeper.store({(SECTION, NODE): ProxmoxGone()}, 0.0, 0.0)
     assert [one.node for _, one in keeper.due([(SECTION, other), (SECTION, NODE)], HOUR)] == ["n", "m"]
     keeper.keep_only({"n"})
     assert not keeper.has(SECTION, other)
@@ -69,7 +69,7 @@ def test_a_guest_that_is_gone_is_dropped_and_what_waited_longest_comes_first() -
 
 def test_something_can_be_asked_again_early_and_is_told_meanwhile() -> None:
     keeper = SectionCache()
-    keeper.take({(SECTION, NODE): {"x": 1}}, 0.0, 1.0)
+    keeper.store({(SECTION, NODE): {"x": 1}}, 0.0, 1.0)
     keeper.forget(SECTION, "n")
     assert due(keeper, 1.0)
     assert keeper.get_fields(DataQuality(), SECTION, NODE) == {"x": 1}

@@ -43,8 +43,8 @@ def test_names_are_given_once() -> None:
     [("8.4.21", ("VM.Monitor",)), ("7.4", ("VM.Monitor",)), ("9.2.11", ("VM.GuestAgent.Audit",))],
 )
 def test_the_guest_agents_privilege_by_release(release: str, privilege: tuple[str, ...]) -> None:
-    assert sections.in_words_of(release, ("VM.GuestAgent.Audit",)) == privilege
-    assert sections.in_words_of(release, ("Sys.Audit",)) == ("Sys.Audit",)
+    assert sections.privilege_names(release, ("VM.GuestAgent.Audit",)) == privilege
+    assert sections.privilege_names(release, ("Sys.Audit",)) == ("Sys.Audit",)
 
 
 @pytest.mark.rows("PVE-37")
