@@ -1,1 +1,1 @@
-"""A stand-in for Proxmox VE and its containers: demo, tests, benchmarks. Nothing below knows that it exists."""
+"""A simulator of Proxmox VE and its containers, for the demo, tests and benchmarks. No lower layer imports it."""

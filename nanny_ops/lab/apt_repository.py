@@ -11,7 +11,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.lab.deb import Deb, build
 from nanny_ops.machine.run import run
 
-#: Where the repository lies inside a guest.
+#: The path of the repository inside a guest.
 MOUNTED_AT = "/srv/nanny-repo"
 ARCHITECTURES = ("amd64", "arm64")
 #: Suite -> Label, Codename and the pool that holds its packages. Origin, Label and Suite are what apt pins and prints.
@@ -50,7 +50,7 @@ class AptRepository:
         self.publish()
 
     def remove(self, name: str, version: str) -> None:
-        """Take one version of a package out and publish the rest."""
+        """Remove one version of a package and publish the rest."""
         for path in self.directory.glob(f"pool/*/{Deb(name, version).filename}"):
             path.unlink()
         self.publish()

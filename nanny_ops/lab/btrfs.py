@@ -10,14 +10,14 @@ from nanny_ops.machine.run import run
 
 #: Seconds for one call of btrfs, mkfs or mount.
 DEADLINE = 60.0
-#: Bytes of the file, which takes only what is written.
+#: Size of the sparse file in bytes.
 SIZE = 4 * 1024**3
-#: The number that each subvolume's own directory has.
+#: The inode number of every subvolume's root directory.
 _TOP = 256
 
 
 def holds(path: Path) -> bool:
-    """Return whether a directory is on a btrfs whose tools are there."""
+    """Return whether a directory is on a btrfs whose tools are installed."""
     done = run(["stat", "--file-system", "--format=%T", str(path)], timeout=DEADLINE)
     return done.stdout.strip() == b"btrfs"
 

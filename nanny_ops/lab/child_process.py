@@ -50,7 +50,7 @@ class Child:
         raise ProgramTimeout(f"{self.name} did not get ready within {deadline:.0f} seconds; see {self.log}.")
 
     def await_end(self, deadline: float) -> None:
-        """Wait until it has ended well. Raises MachineError or ProgramTimeout."""
+        """Wait until it has exited successfully. Raises MachineError or ProgramTimeout."""
         try:
             code = self._process.wait(deadline)
         except subprocess.TimeoutExpired:
@@ -72,7 +72,7 @@ class Child:
 
 
 class Nursery:
-    """All children of the demo; the last started is ended first."""
+    """All child processes of the demo; they are ended in reverse order."""
 
     def __init__(self, logs: Path) -> None:
         """Write the logs below this directory."""

@@ -1,4 +1,4 @@
-"""What a lab that was killed has left behind: a record per living lab, and how to clean up after dead ones."""
+"""A record for each running lab, and cleanup after labs that were killed."""
 
 import json
 from dataclasses import asdict, dataclass
@@ -8,13 +8,13 @@ from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.lxc import containers_in
 from nanny_ops.lab.mounts import remove_tree
 
-#: What the name of a lab's throw-away base directory begins with.
+#: Prefix of the name of a lab's temporary base directory.
 SCRATCH = "nanny-lab-"
 
 
 @dataclass(frozen=True)
 class LabRecord:
-    """One lab: its process by ``pid`` and start ``ticks`` (so that a reused number is no match), its directory."""
+    """One lab: its process by ``pid`` and start ``ticks`` (so that a reused PID does not match), its directory."""
 
     lab_id: str
     pid: int
@@ -27,22 +27,22 @@ class LabRecord:
         return start_ticks(self.pid) == self.ticks
 
     def write(self, cache: Path) -> None:
-        """Note the lab."""
+        """Write the record."""
         folder(cache).mkdir(parents=True, exist_ok=True)
         (folder(cache) / f"{self.lab_id}.json").write_text(json.dumps(asdict(self)))
 
     def forget(self, cache: Path) -> None:
-        """Remove the note."""
+        """Remove the record."""
         (folder(cache) / f"{self.lab_id}.json").unlink(missing_ok=True)
 
 
 def folder(cache: Path) -> Path:
-    """Return where the records lie."""
+    """Return the directory of the records."""
     return cache / "labs"
 
 
 def records(cache: Path) -> list[LabRecord]:
-    """Return the labs that were noted and not forgotten."""
+    """Return the labs that have a record."""
     found = (json.loads(path.read_text()) for path in sorted(folder(cache).glob("*.json")))
     return [LabRecord(**entry) for entry in found]
 

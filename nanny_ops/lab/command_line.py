@@ -1,4 +1,4 @@
-"""Command lines of Proxmox VE's programs: what a stand-in understands, and the texts with which it refuses the rest."""
+"""Parse the command lines of simulated Proxmox VE programs, with the real programs' error messages."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -19,10 +19,10 @@ class Refused(Exception):
 
 @dataclass(frozen=True)
 class Form:
-    """One command: its arguments by name, its options with their values when they are not given, and which are flags.
+    """One command: its arguments by name, its options with their defaults, and which are flags.
 
-    ``open_options`` is for a command whose options the schema knows: it says whether there is one, and whether it is a
-    flag. ``rest`` takes what stands behind the arguments and behind ``--``.
+    ``open_options`` is for a command whose options the schema knows: it returns whether an option exists, and whether
+    it is a flag. ``rest`` takes what follows the arguments and ``--``.
     """
 
     words: tuple[str, ...] = ("vmid",)
@@ -39,30 +39,30 @@ class Form:
         return f"{named}{extra}" + (" [OPTIONS]" if self.options or self.open_options else "")
 
 
-#: Says of an option whether it is there (None where not) and whether it is a flag.
+#: Returns whether an option is a flag, or None if it does not exist.
 Look = Callable[[str, str], bool | None]
 
 
 @dataclass(frozen=True)
 class Call:
-    """One understood command line."""
+    """One parsed command line."""
 
     command: str
     words: list[str]
     options: dict[str, str]
-    #: What stands after ``--``.
+    #: The arguments after ``--``.
     rest: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
 class Grammar:
-    """The commands of one program; a command of several words stands with blanks."""
+    """The commands of one program; a command of several words is written with spaces."""
 
     program: str
     forms: Mapping[str, Form]
 
     def parse(self, arguments: list[str], look: Look = lambda _command, _option: None) -> Call:
-        """Understand a command line as the real program does. Raises Refused."""
+        """Parse a command line as the real program does. Raises Refused."""
         command, given = self._command(arguments)
         form = self.forms[command]
         cut = given.index("--") if "--" in given else len(given)

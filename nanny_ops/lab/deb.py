@@ -11,7 +11,7 @@ from nanny_ops.machine.run import run
 
 #: Seconds for dpkg-deb.
 BUILD_DEADLINE = 60.0
-#: Seconds of the epoch that stand in every package, so that a rebuilt one is the same.
+#: The timestamp in every package, so that builds are reproducible.
 BUILT_AT = "1767225600"
 
 

@@ -1,4 +1,4 @@
-"""Fill a directory with a minimal Debian by debootstrap, and say how far it is."""
+"""Fill a directory with a minimal Debian by debootstrap, and log its progress."""
 
 import logging
 import os
@@ -16,7 +16,7 @@ BUILD_DEADLINE = 1800.0
 INTERVAL = 10.0
 #: Bytes of output that are kept.
 OUTPUT = 4 << 20
-#: Beginnings of debootstrap's lines, in the order in which its phases come, and what they mean.
+#: Prefixes of debootstrap's lines, in the order in which its phases come, and what they mean.
 PHASES = {
     "I: Retrieving": "downloading packages",
     "I: Extracting": "extracting the first packages",
@@ -25,7 +25,7 @@ PHASES = {
     "I: Unpacking the base": "unpacking the other packages",
     "I: Configuring the base": "configuring the other packages",
 }
-#: dpkg need not wait for the disk after each file of a system that is thrown away when its making fails.
+#: dpkg need not sync each file, since the image is discarded if its build fails.
 UNSAFE_IO = {"DPKG_FORCE": "unsafe-io"}
 
 log = logging.getLogger(__name__)

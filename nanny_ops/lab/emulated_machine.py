@@ -1,7 +1,7 @@
 """A whole virtual machine under software emulation: a real kernel, and a real guest agent behind a real virtio port.
 
-It takes no KVM. The kernel is the one that the host's Debian has for clouds, taken from its archive without installing
-it; the disk is made of an image's directory. There is no systemd in it: its first process keeps the agent running.
+It needs no KVM. The kernel is the cloud kernel of the host's Debian, extracted from its archive without installing it;
+the disk is made of an image's directory. There is no systemd in it: its first process keeps the agent running.
 """
 
 import gzip
@@ -20,7 +20,7 @@ from nanny_ops.machine.run import run
 
 #: Program -> Debian package that holds it.
 PROGRAMS = {"qemu-system-x86_64": "qemu-system-x86", "mkfs.ext4": "e2fsprogs", "busybox": "busybox-static"}
-#: Names the package of the newest kernel, whose disks and ports are modules; those in the order of their needs.
+#: The metapackage of the newest kernel, and its modules for disks and ports in dependency order.
 KERNEL = "linux-image-cloud-amd64"
 MODULES = (
     *("virtio_ring", "virtio", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci"),
@@ -28,9 +28,9 @@ MODULES = (
 )
 #: Seconds to fetch the kernel, and to make a disk.
 FETCH_DEADLINE, DISK_DEADLINE = 300.0, 120.0
-#: Seconds after which a machine that nobody has stopped ends by itself.
+#: Seconds after which a machine that was not stopped is shut down.
 LONGEST = 3600
-#: Bytes of a disk, which takes only what is written, and MiB of memory.
+#: Bytes of a sparse disk, and MiB of memory.
 DISK, MEMORY = 640 << 20, 384
 #: Bytes of a file system in memory, at most.
 _ARCHIVE_CAP = 64 << 20
@@ -55,7 +55,7 @@ done
 
 
 def missing() -> list[str]:
-    """Return one sentence per thing that such machines lack here; empty when all is there."""
+    """Return one sentence for each missing prerequisite of such machines; empty if there is none."""
     sentences = (
         [] if platform.machine() == "x86_64" else ["Emulated machines are x86_64, from the archive of the same."]
     )
@@ -87,12 +87,12 @@ class EmulatedMachine:
 
     @property
     def socket(self) -> Path:
-        """Return where this host speaks to its guest agent while it runs."""
+        """Return the socket of its guest agent."""
         return self.directory / "agent.sock"
 
     @property
     def console(self) -> Path:
-        """Return what its kernel says."""
+        """Return its console output."""
         return self.directory / "console"
 
     def create(self) -> None:
@@ -102,10 +102,10 @@ class EmulatedMachine:
         must(["mkfs.ext4", "-q", "-F", "-d", str(self.image), str(self.disk)], DISK_DEADLINE)
 
     def start(self) -> None:
-        """Give it power and return at once."""
+        """Power it on and return at once."""
         self.socket.unlink(missing_ok=True)
         argv = [
-            *("timeout", str(LONGEST)),  # whoever made it may be killed
+            *("timeout", str(LONGEST)),  # its creator may be killed
             *("qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "max", "-m", str(MEMORY)),
             *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", f"file:{self.console}"),
             *("-kernel", str(self.boot / "kernel"), "-initrd", str(self.boot / "initramfs")),
@@ -117,7 +117,7 @@ class EmulatedMachine:
         self._child = Child("qemu", argv, os.environ, self.directory / "qemu.log")
 
     def stop(self) -> None:
-        """Take its power away."""
+        """Power it off."""
         if self._child is not None:
             self._child.end()
             self._child = None
@@ -133,7 +133,7 @@ def _make_boot_files(place: Path) -> None:
 
 
 def _fetch(folder: Path) -> Path:
-    """Take the kernel's package from the archive and return the directory of its files."""
+    """Download the kernel's package and return the directory of its files."""
     _download(KERNEL, folder)
     depends = run(["dpkg-deb", "--field", str(next(folder.glob("*.deb"))), "Depends"], timeout=FETCH_DEADLINE)
     name = depends.stdout.decode().partition(" ")[0].strip().rstrip(",")
@@ -151,7 +151,7 @@ def _download(package: str, folder: Path) -> None:
 
 
 def _archive(tree: Path, early: Path) -> bytes:
-    """Lay out what the kernel begins with, and return it as an archive."""
+    """Build the initramfs and return it as an archive."""
     for name in ("bin", "modules", "proc", "sys", "dev", "root"):
         (early / name).mkdir(parents=True)
     shutil.copy(shutil.which("busybox") or "/bin/busybox", early / "bin/busybox")
@@ -159,7 +159,7 @@ def _archive(tree: Path, early: Path) -> bytes:
     (early / "init").chmod(0o755)
     (early / "agent").write_text(_AGENT)
     for number, name in enumerate(MODULES):
-        for file in tree.rglob(f"{name}.ko*"):  # none where it is part of the kernel
+        for file in tree.rglob(f"{name}.ko*"):  # none if it is built into the kernel
             packed = file.read_bytes()
             (early / f"modules/{number}-{name}.ko").write_bytes(
                 lzma.decompress(packed) if file.suffix == ".xz" else packed

@@ -1,6 +1,6 @@
-"""What may be wrong with a lab, by name: ``node-down=pve2``, ``slow=250@/cluster/.*``, ``lock=101:backup`` ...
+"""Named faults of a lab: ``node-down=pve2``, ``slow=250@/cluster/.*``, ``lock=101:backup`` ...
 
-The same words serve ``nanny-ops lab up --fault`` and tests. Each is read before the lab opens and caused after it.
+``nanny-ops lab up --fault`` and tests use the same syntax. Each is parsed before the lab opens and injected after.
 """
 
 import re
@@ -15,9 +15,9 @@ from nanny_ops.lab.pve.state.access import Access, Grant
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.node import Node
 
-#: Seconds until a client that asks the swallowed port itself is cut off.
+#: Seconds until a client that connects directly to the dropped port is cut off.
 SWALLOWED = 30.0
-#: Role of an agent from whom privileges were taken.
+#: Role of an agent whose privileges were removed.
 LESS = "LabAuditorWithLess"
 #: Status -> reason phrase that real Proxmox VE gives with it, for ``status=NNN``.
 REASONS = {
@@ -74,7 +74,7 @@ def parse(text: str) -> InjectedFault:
 
 
 def cause(lab: Lab, fault: InjectedFault) -> None:
-    """Let a trouble come over a lab, open or not yet open. Raises SettingsError for a value that does not fit it."""
+    """Inject a fault into a lab, open or not yet open. Raises SettingsError for a value that is invalid for it."""
     CATALOGUE[fault.name].function(lab, fault)
 
 
@@ -142,7 +142,7 @@ def _bend(bend: Bend) -> Callable[[Lab, InjectedFault], None]:
 
 
 def _forbidden(lab: Lab, fault: InjectedFault) -> None:
-    """Take one privilege from the agent's token, or all."""
+    """Remove one privilege from the agent's token, or all."""
     access, user = lab.access, lab.token_id.partition("!")[0]
     if fault.value and fault.value not in access.known_privileges:
         raise SettingsError(f"Proxmox VE {lab.cluster.release} has no privilege '{fault.value}'.")

@@ -1,4 +1,4 @@
-"""What a file system holds, as one comparable line per path: kind, mode, owner, size, time, content, link target.
+"""Describe a file system as one comparable line per path: kind, mode, owner, size, time, content, link target.
 
 ``python3 file_tree.py remember NOTE`` and later ``compare NOTE`` do so for the system they run on: the file needs
 nothing but Python, so that a machine can be given it alone.
@@ -30,11 +30,11 @@ VOLATILE = (
     "/var/log",
     "/var/tmp",
 )
-#: Written again with the same content by who adds and removes a user.
+#: Rewritten with the same content when a user is added and removed.
 REWRITTEN = ("/etc/group", "/etc/gshadow", "/etc/passwd", "/etc/shadow")
-#: What a running system has that no disk keeps.
+#: Paths of a running system that are not on disk.
 OF_LIFE = ("/dev", "/proc", "/run", "/sys", "/tmp")
-#: What a machine keeps of having been reached by SSH and by Ansible.
+#: Traces that SSH and Ansible leave on a machine.
 OF_SSH = ("/var/lib/systemd", "/etc/ssh")
 
 
@@ -55,7 +55,7 @@ def snapshot(root: Path, *, without: Collection[str] = ()) -> dict[str, str]:
 
 
 def differences(before: dict[str, str], after: dict[str, str]) -> list[str]:
-    """Return one line per path that came, went or changed."""
+    """Return one line per path that was added, removed or changed."""
     lines = [f"came: {path}" for path in sorted(after.keys() - before.keys())]
     lines += [f"went: {path}" for path in sorted(before.keys() - after.keys())]
     both = sorted(before.keys() & after.keys())

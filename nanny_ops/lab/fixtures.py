@@ -1,4 +1,4 @@
-"""What a drawn installation has beside nodes and guests: disks that wear, pools of disks, jobs, and what is wrong."""
+"""Sample data of a generated installation beside nodes and guests: worn disks, disk pools, jobs, and faults."""
 
 import random
 from dataclasses import replace
@@ -7,7 +7,7 @@ from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.job import BackupJob, Replication
 from nanny_ops.lab.pve.state.node import GIB, Disk, ZfsPool
 
-#: Part of the guests that the nightly job leaves out.
+#: Fraction of the guests that the nightly job leaves out.
 LEFT_OUT = 10
 _FAST = Disk("/dev/nvme0n1", "nvme", 960 * GIB, "Lab NVMe 960", vendor="Lab", health="PASSED", rpm=0, used="ZFS")
 _SLOW = Disk("/dev/sda", "hdd", 4000 * GIB, "Lab HDD 4000", vendor="Lab", health="PASSED", rpm=7200, used="LVM")
@@ -44,7 +44,7 @@ def _disks(dice: random.Random, number: int) -> tuple[Disk, ...]:
 
 
 def _replicate(cluster: Cluster, now: float) -> None:
-    """Let the first guest be replicated to the second node, every quarter of an hour."""
+    """Replicate the first guest to the second node every 15 minutes."""
     guest = next(iter(cluster.guests.values()), None)
     others = [name for name in cluster.nodes if guest is not None and name != guest.node]
     if guest is not None and others:

@@ -1,4 +1,4 @@
-"""What a lab's cluster holds, drawn from a seed: the same plan gives the same nodes and guests."""
+"""The nodes and guests of a lab's cluster, generated from a seed: the same plan gives the same result."""
 
 import random
 from dataclasses import dataclass
@@ -9,15 +9,15 @@ from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.node import GIB, Node
 
-#: The most guests for which each kind has a hundred-wide range of ids of its own.
+#: Maximum number of guests for which each kind has its own range of 100 ids.
 FIRST_CONTAINER, FIRST_MACHINE, FIRST_MACHINE_OF_MANY = 101, 201, 100_001
 ROLES = ("web", "db", "mail", "cache", "queue", "wiki", "proxy", "build", "log", "auth", "files", "shop")
 TAGS = ("prod", "staging", "test")
 MOST_NODES = 128
-#: What made-up machines are reached at: networks reserved for documentation (RFC 5737, RFC 3849), so that no packet for
-#: one of them can arrive at somebody's machine.
+#: Addresses of simulated machines: networks reserved for documentation (RFC 5737, RFC 3849), so that no packet for one
+#: of them can arrive at somebody's machine.
 NODES, CONTAINERS, MORE_CONTAINERS = "192.0.2", ("198.51.100", "203.0.113"), "2001:db8:0:1"
-#: The first number given in a network, and how many are.
+#: The first host number assigned in a network, and how many are assigned.
 FIRST_NUMBER, NUMBERS = 20, 230
 
 
@@ -32,7 +32,7 @@ class LabPlan:
     seed: int = 1
 
     def check(self) -> None:
-        """Raise SettingsError for a plan that cannot be."""
+        """Raise SettingsError for an invalid plan."""
         if not 1 <= self.nodes <= MOST_NODES:
             raise SettingsError(f"A lab has 1 to {MOST_NODES} nodes, not {self.nodes}.")
         if self.guests < 0 or not 0 <= self.real <= containers_of(self.guests):
@@ -49,7 +49,7 @@ def containers_of(guests: int) -> int:
 
 
 def draw_nodes(plan: LabPlan, now: float) -> list[Node]:
-    """Return the nodes, up for some days at ``now`` (seconds of the epoch)."""
+    """Return the nodes, up for some days at ``now`` (seconds since the epoch)."""
     dice = random.Random(plan.seed)
     return [
         Node(

@@ -1,4 +1,4 @@
-"""What the pct stand-in asks of a guest, real container or simulated, and how files cross over."""
+"""The interface of a guest, real or simulated, that the simulated pct uses, and file copies into and out of it."""
 
 import os
 from contextlib import suppress
@@ -17,16 +17,16 @@ class Guest(Protocol):
         """Return the process id of its init, None when it does not run."""
 
     def replace_process(self, argv: list[str], *, keep_env: bool) -> NoReturn:
-        """Turn this process into ``argv`` inside the guest."""
+        """Replace this process by ``argv`` inside the guest."""
 
     def enter(self) -> None:
-        """Let this process see the guest's file system as its own, as far as the guest can do that."""
+        """Make the guest's file system this process's root, as far as the guest supports that."""
 
     def leave(self, outside: int) -> None:
         """Undo :meth:`enter`; ``outside`` is an open descriptor of this host's root directory."""
 
     def resolve(self, path: str) -> str:
-        """Return where a path of the guest lies, seen from a process that has entered."""
+        """Return the location of a guest's path for a process that has entered the guest."""
 
     def start(self) -> None:
         """Start it. Raises MachineError."""
@@ -105,7 +105,7 @@ def _write_all(descriptor: int, piece: bytes) -> None:
 
 
 def _number(guest: Guest, table: str, kind: str, name: str) -> int | None:
-    """Look a user or group up in the guest's own table; numbers stand for themselves."""
+    """Look a user or group up in the guest's own table; numbers are used as they are."""
     if not name or name.isdigit():
         return int(name) if name else None
     with suppress(OSError):

@@ -27,7 +27,7 @@ _NAME_WIDTH, _TIME_WIDTH = 30, 23
 
 
 def look_in_schema(release: str, kind: str) -> Look:
-    """Return what says of an option of a command whether the schema has it, and whether it is a flag."""
+    """Return a function that looks up a command's option in the schema: whether it exists, and whether it is a flag."""
 
     def look(command: str, name: str) -> bool | None:
         # Imported here: reading the schema takes longer than most commands.
@@ -43,7 +43,7 @@ def look_in_schema(release: str, kind: str) -> Look:
 
 
 def perform(grammar: Grammar, client: LabClient, kind: str, call: Call) -> None:
-    """Do what was asked of a guest and print what the program prints. Raises Refused."""
+    """Run a command on a guest and print what the program prints. Raises Refused."""
     path = f"/nodes/{client.node}/{kind}/{call.words[0]}"
     if call.command == "config":
         print(shown(client.ask("GET", f"{path}/config", call.options)), end="")
@@ -80,7 +80,7 @@ def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
 
 
 def _rollback(client: LabClient, path: str, call: Call) -> list[str]:
-    """Roll back, and start the guest by an order of its own: unlike the API the programs wait for that too."""
+    """Roll back, and start the guest with a separate request: unlike the API the programs wait for that too."""
     parameters = {name: value for name, value in call.options.items() if name != "start"}
     output = client.conduct("POST", f"{path}/snapshot/{call.words[1]}/rollback", parameters)
     if call.options.get("start") == "1":
@@ -97,7 +97,7 @@ def shown(settings: Mapping[str, Any]) -> str:
 
 
 def waiting(rows: list[dict[str, Any]]) -> str:
-    """Return settings as ``pending`` prints them: what is, what waits, what is to go."""
+    """Return settings as ``pending`` prints them: current, pending and to be deleted."""
     lines: list[str] = []
     for row in sorted(rows, key=lambda row: str(row["key"])):
         if row["key"] == "digest":
@@ -113,7 +113,7 @@ def waiting(rows: list[dict[str, Any]]) -> str:
 
 
 def tree(rows: list[dict[str, Any]]) -> str:
-    """Return snapshots as ``listsnapshot`` prints them: each below its parent, the present last."""
+    """Return snapshots as ``listsnapshot`` prints them: each below its parent, the current state last."""
     names = {row["name"] for row in rows}
     lines: list[str] = []
 
@@ -128,7 +128,7 @@ def tree(rows: list[dict[str, Any]]) -> str:
 
 
 def perl(text: str) -> bytes:
-    """Return what Perl makes of a text that nobody encoded: Latin-1 as long as that is possible."""
+    """Return Perl's output for a text without an explicit encoding: Latin-1 if possible."""
     return text.encode("latin-1" if all(ord(character) < 256 for character in text) else "utf-8")
 
 
@@ -145,7 +145,7 @@ def status(current: Mapping[str, Any], *, verbose: bool) -> str:
     """Return ``status``: one line, or all plain figures."""
     if not verbose:
         return f"status: {current['status']}\n"
-    # How much CPU is used, and waited for, shows only between two looks, and the program looks once.
+    # CPU usage and wait need two samples, and the program takes only one.
     figures = {key: value for key, value in current.items() if key != "cpu" and not key.startswith("pressure")}
     plain = {key: value for key, value in figures.items() if not isinstance(value, (dict, list))}
     return "".join(f"{key}: {'' if plain[key] is None else plain[key]}\n" for key in sorted(plain))

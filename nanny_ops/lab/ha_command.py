@@ -1,4 +1,4 @@
-"""A stand-in for Proxmox VE's ``ha-manager``: its status and the maintenance mode. Neither was recorded.
+"""A simulation of Proxmox VE's ``ha-manager``: its status and the maintenance mode. Neither was recorded.
 
 Started as ``python -m nanny_ops.lab.ha_command LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node.
 """
@@ -11,7 +11,7 @@ from nanny_ops.lab.lab_client import LabClient
 
 
 def perform(client: LabClient, words: list[str]) -> None:
-    """Carry out one command. Raises Refused."""
+    """Run one command. Raises Refused."""
     match words:
         case ["status"]:
             for row in client.ask("GET", "/cluster/ha/status/current"):
@@ -23,7 +23,7 @@ def perform(client: LabClient, words: list[str]) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """Carry out one command and return the exit code."""
+    """Run one command and return the exit code."""
     try:
         perform(LabClient(Path(arguments[0]), arguments[1]), arguments[3:])
     except Refused as refused:

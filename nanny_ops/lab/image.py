@@ -62,7 +62,7 @@ def debian_image(cache: Path, *, suite: str = SUITE, mirror: str = "") -> Path:
 
 
 def made_once(image: Path, make: Callable[[Path], None]) -> Path:
-    """Return an image's directory, which ``make`` fills on first use beside it; half an image is never found.
+    """Return an image's directory, which ``make`` builds beside it on first use, so a partial image is never used.
 
     A second lab that wants the same one waits until it is made. What a failed or killed attempt has left is removed,
     after its mounts: debootstrap mounts /proc there.
@@ -113,7 +113,7 @@ def lay_image(image: Path, root: Path) -> bool:
 
 
 def copy_tree(source: Path, target: Path) -> None:
-    """Copy a directory with owners, modes, times and extended attributes, by which overlays mark what is gone.
+    """Copy a directory with owners, modes, times and extended attributes, by which overlays mark deleted files.
 
     Raises MachineError.
     """
@@ -122,7 +122,7 @@ def copy_tree(source: Path, target: Path) -> None:
 
 @contextmanager
 def unmounted(root: Path) -> Iterator[None]:
-    """Take an overlay away while its upper directory is replaced; else do nothing. Raises MachineError."""
+    """Unmount an overlay while its upper directory is replaced; without one, do nothing. Raises MachineError."""
     options = _overlay_options(root)
     if not options:
         yield
@@ -159,7 +159,9 @@ def configured_mirror(apt: Path, suite: str) -> str:
     exact = [address for address, suites in found if suite in suites]
     other = [address for address, suites in found if suites & DEBIAN_SUITES]
     if not (exact or other):
-        raise SettingsError(f"No Debian mirror for {suite} stands in {apt}/sources.list or sources.list.d; name one.")
+        raise SettingsError(
+            f"No Debian mirror for {suite} is listed in {apt}/sources.list or sources.list.d; name one."
+        )
     return (exact or other)[0]
 
 
@@ -196,7 +198,7 @@ def _build(root: Path, suite: str, mirror: str) -> None:
 
 
 def must(argv: list[str], deadline: float) -> None:
-    """Run a program within ``deadline`` seconds. Raises MachineError with the end of what it said."""
+    """Run a program within ``deadline`` seconds. Raises MachineError with the end of its output."""
     done = run(argv, timeout=deadline)
     if done.timed_out or done.exit_code != 0:
         tail = (done.stderr or done.stdout).decode(errors="replace")[-800:]

@@ -1,4 +1,4 @@
-"""A lab: a pretended Proxmox VE cluster with real containers in it, opened and closed as one thing."""
+"""A lab: a simulated Proxmox VE cluster with real containers in it, opened and closed as one thing."""
 
 import os
 import secrets
@@ -39,7 +39,7 @@ from nanny_ops.lab.vm_simulation import SimulatedInside
 AGENT_TOKEN = "nanny@pve!agent"
 ADMIN_TOKEN = "root@pam!lab"
 POWERLESS_TOKEN = "nanny@pve!nopriv"
-#: Program in a ``bin_dir`` -> the module that stands in for it, and its first arguments.
+#: Program in a ``bin_dir`` -> the module that simulates it, and its first arguments.
 PROGRAMS: dict[str, tuple[str, tuple[str, ...]]] = {
     "pct": ("pct", ()),
     "qm": ("qm", ()),
@@ -53,7 +53,7 @@ PROGRAMS: dict[str, tuple[str, tuple[str, ...]]] = {
 
 @dataclass(frozen=True)
 class LabNode:
-    """One node as a client needs it: its name, its API's address, and where its ``pct`` lies."""
+    """One node as a client needs it: its name, its API's address, and the directory of its ``pct``."""
 
     name: str
     url: str
@@ -74,17 +74,17 @@ class Lab:
     refusal_delay: float = 3.0
     lab_id: str = field(default_factory=lambda: secrets.token_hex(3))
     nodes: list[LabNode] = field(default_factory=list)
-    #: What goes wrong between clients and nodes; add and clear while the lab is open.
+    #: Faults between clients and nodes; they can be added and cleared while the lab is open.
     faults: Faults = field(default_factory=Faults)
     #: Seconds by which the installation's clock is ahead.
     skew: float = 0.0
-    #: How long tasks take, as a part of what they take on a real node.
+    #: How long tasks take, as a fraction of their time on a real node.
     pace: float = 0.1
     #: Whether opening waits for the image of the real containers; else :meth:`add_containers` makes and starts them.
     whole: bool = True
 
     def __post_init__(self) -> None:
-        """Draw the cluster; nothing is started."""
+        """Generate the cluster; nothing is started."""
         self.plan.check()
         self.home = self.directory / f"lab-{self.lab_id}"
         self.prefix = f"nanny-{self.lab_id}"
@@ -138,11 +138,11 @@ class Lab:
         cleanup.LabRecord(self.lab_id, 0, 0, "").forget(self.cache)
 
     def now(self) -> float:
-        """Return what the installation takes for the time, in seconds of the epoch."""
+        """Return the installation's time, in seconds since the epoch."""
         return time.time() + self.skew
 
     def cause(self, *faults: str) -> None:
-        """Let faults come over the lab, by the words of ``lab up --fault``. Raises SettingsError."""
+        """Inject faults, in the syntax of ``lab up --fault``. Raises SettingsError."""
         for text in faults:
             fault_injection.cause(self, fault_injection.parse(text))
 
@@ -162,7 +162,7 @@ class Lab:
         return self.tokens[AGENT_TOKEN].secret
 
     def guest(self, vmid: int) -> Container | SimulatedGuest:
-        """Return what stands behind a container; its ``rootfs`` is the directory of its files."""
+        """Return the backend of a container; its ``rootfs`` is the directory of its files."""
         return self.power.hands(self.cluster.guests[vmid])
 
     def repository(self, vmid: int) -> AptRepository:
@@ -182,7 +182,7 @@ class Lab:
         self.power.stop(self.cluster.guests[vmid])
 
     def migrate(self, vmid: int, node: str) -> None:
-        """Let a guest live on another node from now on."""
+        """Move a guest to another node."""
         self.cluster.migrate(vmid, node)
 
     def destroy(self, vmid: int) -> None:
@@ -191,14 +191,14 @@ class Lab:
         self.cluster.destroy(vmid)
 
     def renew_authority(self) -> None:
-        """Make the cluster's CA again, and by it the certificates of all nodes."""
+        """Regenerate the cluster's CA and the certificates of all nodes."""
         self.authority.renew()
         for name in self.cluster.nodes:
             self.authority.issue(name, *self._names(name))
             self._restart_proxy(name)
 
     def upload_certificate(self, node: str, *names: str) -> None:
-        """Let a node's API show a certificate by another CA, for ``names`` alone, as one by ACME is."""
+        """Give a node's API a certificate for ``names`` only, from another CA, like one from ACME."""
         self.authority.upload(node, *names)
         self._restart_proxy(node)
 
@@ -272,13 +272,13 @@ class Lab:
         self._open_door()
 
     def _restart_proxy(self, name: str) -> None:
-        """Let a node's API show the certificate that is in its files."""
+        """Reload a node's certificate from its files."""
         self.authority.load(self._contexts[name], name)
         self.api.certificates[name] = description = self.authority.described(name)
         self.cluster.nodes[name].fingerprint = description[-1]["fingerprint"]
 
     def _open_door(self) -> None:
-        """Serve the programs in the ``bin_dirs``: as root, on a port of their own that no fault is on."""
+        """Serve the programs in the ``bin_dirs``: as root, on a separate port without faults."""
         password = self.access.users[ROOT].password = secrets.token_urlsafe(24)
         nodes = {name: self.api.node(name) for name in self.cluster.nodes}
         first = next(iter(nodes))
@@ -319,7 +319,7 @@ class Lab:
 
 
 def _access(release: str) -> Access:
-    """Return who may use a lab: an agent that may look, an administrator, and a token that may nothing."""
+    """Return a lab's accounts: an agent that may read, an administrator, and a token without privileges."""
     access = Access(release)
     access.users["nanny@pve"] = User("nanny@pve")
     for token_id, privsep in ((AGENT_TOKEN, False), (ADMIN_TOKEN, False), (POWERLESS_TOKEN, True)):

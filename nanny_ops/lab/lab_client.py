@@ -1,6 +1,6 @@
-"""How the stand-ins for ``pct``, ``qm``, ``pvesh`` and ``pveum`` reach the lab: as root, on a port without faults.
+"""How the simulated ``pct``, ``qm``, ``pvesh`` and ``pveum`` reach the lab: as root, on a port without faults.
 
-Real ones change the installation by themselves; these ask the lab's process, which holds its state.
+The real programs change the installation directly; these call the lab's process, which holds its state.
 """
 
 import http.client
@@ -14,15 +14,15 @@ from urllib.parse import quote, urlencode
 
 from nanny_ops.lab.command_line import Refused
 
-#: The file in the lab's directory that says where the door is.
+#: The file in the lab's directory with the address of this port.
 FILE = "door.json"
-#: Header with the node on which a stand-in runs.
+#: Header with the node on which the simulated program runs.
 NODE_HEADER = "X-Lab-Node"
-#: Beginnings of the addresses that are no part of Proxmox VE's API, and the header that they ask for.
+#: Prefixes of the paths that are not part of Proxmox VE's API, and the header that they require.
 UNLOCK, HA_MODE, PASSWORD_HEADER = "/lab/unlock/", "/lab/ha-mode/", "X-Lab-Password"
-#: Seconds for one answer, for a whole task, and between two looks at it.
+#: Seconds for one answer, for a whole task, and between two polls.
 ANSWER, TASK, PAUSE = 60.0, 600.0, 0.05
-#: Beginning of Proxmox VE's sentence -> exit code, which is an error number that happened to be left over.
+#: Prefix of Proxmox VE's message -> exit code, which is a leftover errno.
 CODES = {
     "Configuration file ": 2,
     "unable to open file ": 2,
@@ -37,10 +37,10 @@ CODES = {
 
 
 class Declined(Refused):
-    """The API says no; ``status`` is its status, ``errors`` the wrong parameters by name."""
+    """The API has refused a call; ``status`` is its status, ``errors`` the wrong parameters by name."""
 
     def __init__(self, text: str, status: int, errors: dict[str, str]) -> None:
-        """Take the sentence and what came with it."""
+        """Take the message and its details."""
         self.status = status
         self.errors = errors
         super().__init__(text, next((code for head, code in CODES.items() if text.startswith(head)), 255))
@@ -48,7 +48,7 @@ class Declined(Refused):
 
 @dataclass(frozen=True)
 class Key:
-    """What opens the door: the port of ``host``, root's password, and the release behind it."""
+    """The credentials for the lab: the port of ``host``, root's password, and the release."""
 
     port: int
     ca_file: str
@@ -64,7 +64,7 @@ class Key:
 
 
 class LabClient:
-    """The API as a program on one node has it."""
+    """The API as seen by a program on one node."""
 
     def __init__(self, directory: Path, node: str) -> None:
         """Read the key; nothing is sent. Raises Refused when the lab is not open."""
@@ -84,12 +84,12 @@ class LabClient:
         return self._send(method, path, parameters or {}, self._ticket)
 
     def conduct(self, method: str, path: str, parameters: dict[str, Any] | None = None) -> list[str]:
-        """Make a call, wait for the task that it begins, and return what that said. Raises Declined, Refused."""
+        """Make a call, wait for the task that it begins, and return its output. Raises Declined, Refused."""
         data = self.ask(method, path, parameters)
         return self.finish(data) if isinstance(data, str) and data.startswith("UPID:") else []
 
     def unlock(self, vmid: int, kind: str) -> None:
-        """Take a guest's lock away, which no call of the API can do. Raises Declined."""
+        """Remove a guest's lock, which no call of the API can do. Raises Declined."""
         if "lock" not in self.ask("GET", f"/nodes/{self.node}/{kind}/{vmid}/config"):
             raise Refused("no lock found trying to remove any lock")
         self._send("POST", f"{UNLOCK}{vmid}", {}, {PASSWORD_HEADER: self.key.password})
@@ -137,7 +137,7 @@ class LabClient:
 
 
 class TaskFailed(Refused):
-    """A task ended badly; ``said`` is what it said before."""
+    """A task failed; ``said`` is its output until then."""
 
     def __init__(self, text: str, output: list[str]) -> None:
         """Take the exit status and the lines."""

@@ -1,4 +1,4 @@
-"""Real LXC containers: configuration, start, stop, what they use, and nothing left behind."""
+"""Real LXC containers: configuration, start, stop, resource usage and cleanup."""
 
 import os
 import re
@@ -28,12 +28,12 @@ DROPPED = "mac_admin mac_override sys_time sys_module sys_rawio sys_boot"
 
 
 def missing() -> list[str]:
-    """Return one sentence per thing that real containers lack here; empty when all is there."""
+    """Return one sentence for each missing prerequisite of real containers; empty if there is none."""
     sentences = [] if os.geteuid() == 0 else ["Real containers need root; run as root or with sudo."]
     packages = sorted({package for program, package in PROGRAMS.items() if shutil.which(program) is None})
     if packages:
         sentences.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
-    if not Path("/sys/fs/cgroup").is_dir() or not os.listdir("/sys/fs/cgroup"):  # noqa: PTH208 - a bool is asked
+    if not Path("/sys/fs/cgroup").is_dir() or not os.listdir("/sys/fs/cgroup"):  # noqa: PTH208 - only a bool is needed
         sentences.append("Control groups are not mounted on /sys/fs/cgroup; LXC needs them.")
     return sentences
 
@@ -62,7 +62,7 @@ class Container:
     def create(self, image: Path, hostname: str) -> None:
         """Write the configuration and lay the image under the root. Raises MachineError."""
         self.rootfs.parent.mkdir(parents=True)
-        (self.path / self.name / "config").write_text(self._config(hostname))  # first: clearing up goes by it
+        (self.path / self.name / "config").write_text(self._config(hostname))  # first: cleanup relies on it
         if btrfs.holds(self.rootfs.parent):
             btrfs.create(self.rootfs)
             copy_image(image, self.rootfs)
@@ -90,15 +90,15 @@ class Container:
         return done.exit_code == 0
 
     def freeze(self) -> bool:
-        """Hold all its processes still; return whether that was possible: not in every nested control group."""
+        """Freeze all its processes; return whether that was possible: not in every nested control group."""
         return self._tool("lxc-freeze").exit_code == 0
 
     def thaw(self) -> None:
-        """Let its processes go on."""
+        """Thaw its processes."""
         self._tool("lxc-unfreeze")
 
     def keep(self, name: str) -> None:
-        """Keep what it has written: by a snapshot of its subvolume, or else a copy. Raises MachineError."""
+        """Save its files, by a snapshot of its subvolume or else a copy. Raises MachineError."""
         kept = self._kept(name)
         kept.parent.mkdir(exist_ok=True)
         if btrfs.is_subvolume(self.rootfs):
@@ -107,7 +107,7 @@ class Container:
             copy_tree(self._layer, kept)
 
     def bring_back(self, name: str) -> None:
-        """Let a stopped container's files be what was kept. Raises MachineError."""
+        """Restore the saved files of a stopped container. Raises MachineError."""
         if btrfs.is_subvolume(self.rootfs):
             btrfs.delete(self.rootfs)
             btrfs.snapshot(self._kept(name), self.rootfs)
@@ -118,7 +118,7 @@ class Container:
             copy_tree(self._kept(name), layer)
 
     def drop(self, name: str) -> None:
-        """Forget what was kept."""
+        """Delete the saved files."""
         if btrfs.is_subvolume(self._kept(name)):
             btrfs.delete(self._kept(name))
         else:
@@ -139,9 +139,9 @@ class Container:
         return int(text) if done.exit_code == 0 and text.isdigit() and int(text) > 0 else None
 
     def replace_process(self, argv: list[str], *, keep_env: bool) -> NoReturn:
-        """Turn this process into ``argv`` inside the container, with pct's PATH and / as directory."""
+        """Replace this process by ``argv`` inside the container, with pct's PATH and / as directory."""
         program = shutil.which("lxc-attach") or "/usr/bin/lxc-attach"
-        # Real pct hands the terminal's name on even where nothing else goes along.
+        # Real pct passes TERM on even if it passes no other variables.
         clear = ["--clear-env", *(["--set-var", f"TERM={os.environ['TERM']}"] if "TERM" in os.environ else [])]
         keep = ["--keep-env"] if keep_env else clear
         options = ["--lxcpath", str(self.path), "--name", self.name, *keep, "--", *argv]
@@ -220,7 +220,7 @@ def age(pid: int, proc: Path = Path("/proc")) -> int:
         started = int((proc / str(pid) / "stat").read_text().rpartition(")")[2].split()[19])
         up = float(Path("/proc/uptime").read_text().split()[0])
     except (OSError, ValueError):
-        return 0  # it ended between two looks
+        return 0  # it has ended meanwhile
     return max(0, int(up - started / os.sysconf("SC_CLK_TCK")))
 
 

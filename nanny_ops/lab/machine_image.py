@@ -11,7 +11,7 @@ PACKAGES = (
     *("systemd", "systemd-sysv", "dbus", "iproute2", "openssh-server", "python3", "python3-venv", "lxc"),
     "qemu-guest-agent",
 )
-#: Started at boot; the machine's address stands in a file for it.
+#: Started at boot; the machine's address is in a file that it reads.
 NETWORK = "usr/lib/systemd/system/systemd-networkd.service"
 #: lxc's bridge needs more packages, and its autostart waits 30 s for it; apt's timers would disturb measurements.
 OFF = ("lxc.service", "lxc-net.service", "apt-daily.timer", "apt-daily-upgrade.timer")

@@ -85,7 +85,7 @@ class MachineLab(Lab):
         return next(iter(self.machines.values())).host_address
 
     def describe(self) -> dict[str, str]:
-        """Return what playbooks have to know, with files in the place of secrets."""
+        """Return the data that playbooks need, with file names instead of secrets."""
         secret = self.home / "admin-secret"
         secret.touch(mode=0o600)
         secret.write_text(self.tokens[ADMIN_TOKEN].secret)
@@ -95,7 +95,7 @@ class MachineLab(Lab):
     def lose(self, name: str) -> None:
         """Cut a machine's power and let the others see that it is gone. Raises MachineError."""
         for guest in self.cluster.list_guests(node=name):
-            self.power.read(guest)  # what is told of them from now on
+            self.power.read(guest)  # their reported state from now on
         self.machines[name].cut_power()
         self.cluster.set_online(name, online=False)
 
@@ -116,7 +116,7 @@ class MachineLab(Lab):
         super()._make_guests()
 
     def _furnish_machine(self, name: str, machine: SystemdMachine) -> None:
-        """Lay out what a node has before its API serves."""
+        """Install a node's files before its API serves."""
         place, pmxcfs = machine.rootfs / str(PLACE).lstrip("/"), machine.rootfs / PMXCFS.lstrip("/")
         for folder in (place / "lxc", place / "simulated", pmxcfs / "nodes" / name):
             folder.mkdir(parents=True)

@@ -10,14 +10,14 @@ from nanny_ops.machine.run import run
 
 #: For tests between networks (RFC 2544): no real network has it.
 NETWORKS = IPv4Network("198.18.0.0/15")
-#: Bits of a network's own: of one machine and this host, and of up to 29 machines and this host.
+#: Host bits of a network: for one machine and this host, and for up to 29 machines and this host.
 PAIR, MANY = 30, 27
 TOOL_DEADLINE = 30.0
 
 
 @dataclass(frozen=True)
 class MachineNetwork:
-    """A network by the name of its machine or yard; this host has the first address."""
+    """A network by the name of its machine or testbed; this host has the first address."""
 
     name: str
     addresses: IPv4Network
@@ -44,17 +44,17 @@ class MachineNetwork:
 
 
 def bridge_of(name: str) -> str:
-    """Return the name of the bridge of a machine or a yard."""
+    """Return the name of the bridge of a machine or a testbed."""
     return f"br-{name}"
 
 
 def disconnect(name: str) -> None:
-    """Remove the bridge of a machine or a yard; without one, do nothing."""
+    """Remove the bridge of a machine or a testbed; without one, do nothing."""
     run(["ip", "link", "delete", bridge_of(name)], timeout=TOOL_DEADLINE)
 
 
 def network_of(name: str, number: str, prefix: int) -> MachineNetwork:
-    """Return the network that a hexadecimal number stands for; with so few of them, two numbers may have the same."""
+    """Return the network that a hexadecimal number maps to; with so few of them, two numbers may have the same."""
     networks = 2 ** (prefix - NETWORKS.prefixlen)
     size = 2 ** (32 - prefix)
     start = int(NETWORKS.network_address) + size * (int(number, 16) % networks)

@@ -1,4 +1,4 @@
-"""A note on this host for each machine that somebody holds: who was killed has left one that nobody locks."""
+"""A locked file on this host for each machine in use; an unlocked one was left by a killed process."""
 
 import fcntl
 import os
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError
 
-#: Gone with the host's own restart, as machines are; a lock holds between process namespaces, where numbers do not.
+#: Cleared when the host restarts, like the machines; a lock works across PID namespaces, a PID does not.
 FOLDER = Path("/run/nanny-lab-machines")
 
 
@@ -15,7 +15,7 @@ class MachineNote:
     """The note of one machine, held from its making until :meth:`drop` or the end of this process."""
 
     def __init__(self, home: Path, folder: Path = FOLDER) -> None:
-        """Write down that a machine's files are in ``home``, whose last part is its name."""
+        """Record that a machine's files are in ``home``, whose last part is its name."""
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.path = folder / home.name
         self._file = os.open(self.path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o600)
@@ -29,7 +29,7 @@ class MachineNote:
 
 
 def clear_abandoned(remove: Callable[[Path], object], folder: Path = FOLDER) -> list[str]:
-    """Have the machines removed whose process is gone, and return their names; one that stays keeps its note."""
+    """Remove the machines whose process is gone, and return their names; one that cannot be removed keeps its note."""
     return [path.name for path in sorted(folder.glob("*")) if _cleared(path, remove)]
 
 

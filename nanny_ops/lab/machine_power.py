@@ -39,7 +39,7 @@ class MachineContainer(Container):
         return self.machine.rootfs / str(self.path / self.name / "rootfs").lstrip("/")
 
     def create(self, image: Path, hostname: str) -> None:  # noqa: ARG002 - the machine does not see this host's files
-        """Lay the image out that the machine has, whatever lies at ``image`` here. Raises MachineError."""
+        """Create it from the machine's own image; ``image`` is ignored. Raises MachineError."""
         self._do("create", GUEST_IMAGE, hostname)
 
     def start(self) -> None:
@@ -49,15 +49,15 @@ class MachineContainer(Container):
             raise MachineError(f"Container {self.name} does not start: {done.stderr.decode(errors='replace')[-800:]}")
 
     def keep(self, name: str) -> None:
-        """Keep what it has written. Raises MachineError."""
+        """Save its files. Raises MachineError."""
         self._do("keep", name)
 
     def bring_back(self, name: str) -> None:
-        """Let a stopped container's files be what was kept. Raises MachineError."""
+        """Restore the saved files of a stopped container. Raises MachineError."""
         self._do("bring_back", name)
 
     def drop(self, name: str) -> None:
-        """Forget what was kept. Raises MachineError."""
+        """Delete the saved files. Raises MachineError."""
         self._do("drop", name)
 
     def pid(self) -> int | None:
@@ -70,7 +70,7 @@ class MachineContainer(Container):
         return None if pid is None else Usage(pid, age(pid, Path(f"/proc/{self.machine.pid()}/root/proc")), 0)
 
     def destroy(self) -> None:
-        """Stop it and remove its directory; with the machine off that is left to whoever removes the machine."""
+        """Stop it and remove its directory; if the machine is off, it is removed with the machine."""
         if self.machine.running:
             self._do("destroy")
 

@@ -10,7 +10,7 @@ from nanny_ops.lab.image import INIT, debootstrapped, made_once
 
 SUITE = "trixie"
 PACKAGES = ("dnf", "dnf-plugins-core", "zypper", "pacman-package-manager", "rpm", "createrepo-c", "busybox-static")
-#: Parts of dnf that want systemd, D-Bus or packages of the distribution that this is not.
+#: Parts of dnf that want systemd, D-Bus or packages of an RPM distribution.
 OUT_OF_PLACE = ("local", "system_upgrade", "debuginfo-install", "copr")
 #: Documentation, translations and what apt keeps; no test reads them.
 DEAD_WEIGHT = ("usr/share/doc", "usr/share/locale", "usr/share/man", "var/cache/apt", "var/lib/apt/lists")
@@ -27,15 +27,15 @@ def manager_image(cache: Path, *, mirror: str = "") -> Path:
 
 
 def fit_dnf(root: Path) -> None:
-    """Make Debian's dnf usable in a root that is none of its distributions."""
+    """Make Debian's dnf usable in a root that is not an RPM distribution."""
     for plugin in OUT_OF_PLACE:
         (root / f"usr/lib/python3/dist-packages/dnf-plugins/{plugin}.py").unlink(missing_ok=True)
     (root / "etc/dnf/vars").mkdir(parents=True, exist_ok=True)
-    (root / "etc/dnf/vars/releasever").write_text("1\n")  # which dnf would ask of a package that Debian has not
+    (root / "etc/dnf/vars/releasever").write_text("1\n")  # dnf would read it from a package that Debian lacks
 
 
 def empty_anew(root: Path, folders: tuple[str, ...]) -> None:
-    """Empty what package managers have filled; temporary folders stay open to everybody."""
+    """Empty the directories that package managers have filled; temporary ones stay world-writable."""
     for relative in folders:
         shutil.rmtree(root / relative, ignore_errors=True)
         (root / relative).mkdir(parents=True)

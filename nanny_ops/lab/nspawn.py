@@ -1,4 +1,4 @@
-"""Run systemd-nspawn in control groups of its own, again after each reboot, and not longer than who asked for it.
+"""Run systemd-nspawn in control groups of its own, again after each reboot, and no longer than its parent lives.
 
 ``python -m nanny_ops.lab.nspawn PARENT NAME ARGUMENT...``: PARENT is the process whose end is the machine's loss of
 power, NAME that of the control groups. Without them two machines would share the groups of the process that started
@@ -16,9 +16,9 @@ from nanny_ops.errors import MachineError
 
 #: Where systemd-nspawn looks for the group it is in: beside controllers of version 1, or alone.
 HIERARCHIES = ("/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified", "/sys/fs/cgroup")
-#: What systemd-nspawn ends with where somebody else is to start it again, as ``--keep-unit`` asks.
+#: The exit code with which systemd-nspawn asks to be restarted under ``--keep-unit``.
 REBOOT = 133
-#: Seconds between two looks whether the parent lives.
+#: Seconds between two checks whether the parent is alive.
 LOOK = 0.3
 #: Seconds until killed processes are gone from a group.
 CLEARING = 15.0
@@ -105,7 +105,7 @@ def _conduct(parent: int, name: str, argv: list[str]) -> int:
 
 
 def main(arguments: list[str]) -> int:
-    """Be the process between a lab and a machine; return systemd-nspawn's exit code."""
+    """Supervise a machine for a lab; return systemd-nspawn's exit code."""
     parent, name, *argv = arguments
     for group in groups(name):
         group.mkdir(exist_ok=True)

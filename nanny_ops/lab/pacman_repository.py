@@ -1,4 +1,4 @@
-"""A repository of pacman packages, written file by file: pacman wants no program of its own for that."""
+"""A repository of pacman packages, written file by file: pacman needs no special tool for that."""
 
 import hashlib
 import io
@@ -9,10 +9,10 @@ from pathlib import Path
 from nanny_ops.lab.rpm_repository import inside
 from nanny_ops.lab.sample_packages import INSTALLED, OFFERED, SamplePackage
 
-#: Where it is in the root, and where the packages lie that are installed from the start.
+#: Its path in the root, and that of the packages that are installed initially.
 OFFER, OLD = "srv/arch", "srv/arch-old"
 CONFIGURATION = "[options]\nArchitecture = auto\nSigLevel = Never\n[lab]\nServer = file:///srv/arch\n"
-#: A moment that every file of a package has.
+#: The timestamp of every file of a package.
 BUILT = 1_767_225_600
 
 
@@ -28,7 +28,7 @@ def lay_pacman_repository(root: Path) -> None:
 
 
 def offer(root: Path, wares: Iterable[SamplePackage]) -> None:
-    """Let the repository hold these packages."""
+    """Fill the repository with these packages."""
     wares = tuple(wares)
     write(root / OFFER, wares)
     entries = {}

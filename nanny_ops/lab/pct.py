@@ -1,7 +1,7 @@
-"""A stand-in for Proxmox VE's ``pct``: the same options, exit codes and texts, over this lab's guests of one node.
+"""A simulation of Proxmox VE's ``pct``: the same options, exit codes and texts, over this lab's guests of one node.
 
 Started as ``python -m nanny_ops.lab.pct LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script in a node's ``bin_dir``.
-Sentences are the real program's, including its habit of ending with 0 when a file could not be copied.
+Messages are the real program's, including its habit of ending with 0 when a file could not be copied.
 """
 
 import os
@@ -37,7 +37,7 @@ class Node:
 
     @property
     def door(self) -> "LabClient":
-        """Return the way to the lab's process, which only some commands need."""
+        """Return the client for the lab's process, which only some commands need."""
         from nanny_ops.lab.lab_client import LabClient
 
         return LabClient(self.directory, self.name)
@@ -65,7 +65,7 @@ class Node:
 
 
 def perform(node: Node, call: Call) -> None:
-    """Do what was asked; ``exec`` never returns. Raises Refused, CopyFailed, MachineError."""
+    """Run a command; ``exec`` never returns. Raises Refused, CopyFailed, MachineError."""
     if call.command == "list":
         _list(node)
     elif call.command in {"push", "pull"}:

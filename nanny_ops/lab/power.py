@@ -1,4 +1,4 @@
-"""Who runs which guest of a lab: LXC, the simulation, or nobody (virtual machines are figures only)."""
+"""The backend of each guest of a lab: LXC, the simulation, or none (virtual machines are figures only)."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,7 +9,7 @@ from nanny_ops.lab.pve.state.guest import Figures, Guest, Reading
 from nanny_ops.lab.pve.state.node import MIB
 from nanny_ops.lab.simulated import SimulatedGuest
 
-#: A simulated container claims this part of its memory.
+#: A simulated container claims this fraction of its memory.
 SIMULATED_SHARE = 8
 
 
@@ -30,11 +30,11 @@ class LabPower:
         return SimulatedGuest((self.directory / "simulated").resolve() / str(vmid), vmid)
 
     def hands(self, guest: Guest) -> Container | SimulatedGuest:
-        """Return what stands behind a guest of the cluster; of a machine, what its programs and files are."""
+        """Return the backend of a guest; for a virtual machine, that of its programs and files."""
         return self.container(guest.vmid) if guest.real else self.simulated(guest.vmid)
 
     def read(self, guest: Guest) -> Reading:
-        """Return what a guest does now, asked of LXC for a real one."""
+        """Return a guest's current state; LXC is queried for a real one."""
         if guest.kind == "qemu":
             return self.figures.read(guest)
         if guest.real:
@@ -75,28 +75,28 @@ class LabPower:
         return self.hands(guest).shutdown(timeout)
 
     def freeze(self, guest: Guest) -> bool:
-        """Hold a real container still; the others stand still between two questions anyway."""
+        """Freeze a real container; the others run nothing between two calls anyway."""
         return self.container(guest.vmid).freeze() if guest.real else self.read(guest).running
 
     def thaw(self, guest: Guest) -> None:
-        """Let a real container go on."""
+        """Thaw a real container."""
         if guest.real:
             self.container(guest.vmid).thaw()
 
     def keep(self, guest: Guest, name: str) -> None:
-        """Keep its files, of a machine those that were made so far. Raises MachineError."""
+        """Save its files; for a virtual machine, those created so far. Raises MachineError."""
         if guest.kind == "lxc" or self.simulated(guest.vmid).rootfs.is_dir():
             self.hands(guest).keep(name)
 
     def bring_back(self, guest: Guest, name: str) -> None:
-        """Let its files be what was kept; those of a machine that had none are made again. Raises MachineError."""
+        """Restore its saved files; those of a virtual machine that had none are created again. Raises MachineError."""
         if guest.kind == "lxc" or self.simulated(guest.vmid).has_kept(name):
             self.hands(guest).bring_back(name)
         else:
             self.simulated(guest.vmid).destroy()
 
     def drop(self, guest: Guest, name: str) -> None:
-        """Forget what was kept."""
+        """Delete the saved files."""
         self.hands(guest).drop(name)
 
     def destroy(self, guest: Guest) -> None:

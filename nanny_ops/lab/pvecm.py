@@ -1,4 +1,4 @@
-"""Stand-ins for ``pvecm`` (``status`` and ``nodes``) and ``pveversion``: what a node says of its cluster and of itself.
+"""Simulated ``pvecm`` (``status`` and ``nodes``) and ``pveversion``: what a node says of its cluster and of itself.
 
 Started as ``python -m nanny_ops.lab.pvecm LAB_DIRECTORY NODE PREFIX PROGRAM ARGUMENT...`` by the scripts of a node.
 """
@@ -91,7 +91,7 @@ def _members() -> str:
 
 
 def perform(client: LabClient, program: str, words: list[str]) -> int:
-    """Print what was asked for and return the exit code. Raises Refused."""
+    """Run a command and return the exit code. Raises Refused."""
     if program == "pveversion" and not words:
         print(version(client.ask("GET", f"/nodes/{client.node}/status")), end="")
         return 0

@@ -1,7 +1,7 @@
-"""A stand-in for Proxmox VE's ``pvesh``: the API on the command line, as JSON.
+"""A simulation of Proxmox VE's ``pvesh``: the API on the command line, as JSON.
 
-Started as ``python -m nanny_ops.lab.pvesh LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node.
-Like the real one it ends with 0 when a task has failed. Tables for people are not imitated.
+Started as ``python -m nanny_ops.lab.pvesh LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node. Like the
+real one it ends with 0 when a task has failed. Tables for people are not imitated.
 """
 
 import json
@@ -66,7 +66,7 @@ def perform(client: LabClient, command: str, path: str, parameters: dict[str, An
 
 
 def _follow(client: LabClient, upid: str) -> None:
-    """Wait for a task, print its name and, on stderr, its failure, which is none to the exit code."""
+    """Wait for a task, print its name and, on stderr, its failure, which does not affect the exit code."""
     try:
         output = client.finish(upid)
     except TaskFailed as failed:

@@ -1,7 +1,7 @@
-"""A stand-in for Proxmox VE's ``pveum``: users, their tokens, roles and access lists, through the lab's API.
+"""A simulation of Proxmox VE's ``pveum``: users, their tokens, roles and access lists, through the lab's API.
 
-Started as ``python -m nanny_ops.lab.pveum LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node.
-Lists for people are not imitated; ``pvesh get /access/...`` has them as JSON.
+Started as ``python -m nanny_ops.lab.pveum LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script of a node. Lists for
+people are not imitated; ``pvesh get /access/...`` has them as JSON.
 """
 
 import json
@@ -37,7 +37,7 @@ LOCK_TRIES = 9
 
 
 def look_in_schema(release: str) -> Look:
-    """Return what says of an option of a command whether the schema has it, and whether it is a flag."""
+    """Return a function that looks up a command's option in the schema: whether it exists, and whether it is a flag."""
 
     def look(command: str, name: str) -> bool | None:
         # Imported here: reading the schema takes longer than most commands.

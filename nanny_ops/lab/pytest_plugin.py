@@ -22,12 +22,12 @@ class MakeLab(Protocol):
     def __call__(
         self, *faults: str, nodes: int = 3, guests: int = 12, version: str = "8.4", seed: int = 1, real: int = 0
     ) -> Lab:
-        """Open one; ``faults`` by the words of ``nanny-ops lab up --fault``. Raises SettingsError, MachineError."""
+        """Open one; ``faults`` in the syntax of ``nanny-ops lab up --fault``. Raises SettingsError, MachineError."""
 
 
 @pytest.fixture(scope="session")
 def make_proxmox_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MakeLab]:
-    """Return what opens a lab of one's own; open few, each costs some tenths of a second."""
+    """Return a function that opens a separate lab; open few, each costs some tenths of a second."""
     cache = tmp_path_factory.mktemp("proxmox-lab-cache")
     with ExitStack() as opened:
 

@@ -1,4 +1,4 @@
-"""A real QEMU guest agent as the inside of a lab's machine: its own program, spoken to over a unix socket.
+"""A real QEMU guest agent for a lab's virtual machine, accessed over a Unix socket.
 
 It needs no virtual machine: ``qemu-ga --method=unix-listen`` serves the same commands from any Linux with files of its
 own. The protocol is JSON, a line each way (QEMU's ``qga/qapi-schema.json``).
@@ -19,7 +19,7 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.guest_agent import Ended, Inside
 
-#: Seconds for one answer, for a whole program, and between two looks at it.
+#: Seconds for one answer, for a whole program, and between two polls.
 ANSWER, LONGEST, PAUSE = 10.0, 3600.0, 0.05
 #: Bytes of a file that are read with one command.
 PIECE = 1 << 20
@@ -39,7 +39,7 @@ class RealInside:
     _marks: "itertools.count[int]" = field(default_factory=lambda: itertools.count(1_000_000))
 
     def has(self, guest: Guest, program: str) -> bool:
-        """Return whether there is such a program. Raises Refusal in the words of Proxmox VE."""
+        """Return whether there is such a program. Raises Refusal with Proxmox VE's message."""
         if guest.vmid not in self.sockets:
             return self.others.has(guest, program)
         try:
@@ -86,7 +86,7 @@ class RealInside:
             self.ask(guest.vmid, "guest-file-close", handle=handle)
 
     def ask(self, vmid: int, command: str, **arguments: Any) -> Any:
-        """Return what one command results in. Raises AgentRefused, and OSError where nobody answers."""
+        """Return the result of one command. Raises AgentRefused, and OSError if the agent does not answer."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line:
             line.settimeout(ANSWER)
             line.connect(str(self.sockets[vmid]))
@@ -98,7 +98,7 @@ class RealInside:
                 line.sendall(json.dumps(message).encode() + b"\n")
             with line.makefile("rb") as answers:
                 while (answer := _answer(answers.readline())).get("return") != mark:
-                    continue  # left over from somebody who did not wait for it
+                    continue  # left over from a client that did not wait for it
                 answer = _answer(answers.readline())
         if "error" in answer:
             raise AgentRefused(str(answer["error"].get("desc", answer["error"])))
@@ -127,7 +127,7 @@ class RealInside:
 
 
 def _answer(line: bytes) -> dict[str, Any]:
-    """Read one line of the agent. Raises ConnectionResetError where it said nothing more."""
+    """Read one line of the agent. Raises ConnectionResetError at the end of the stream."""
     if not line:
         raise ConnectionResetError(errno.ECONNRESET, "The guest agent has hung up.")
     answer: dict[str, Any] = json.loads(line)

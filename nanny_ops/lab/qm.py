@@ -1,4 +1,4 @@
-"""A stand-in for Proxmox VE's ``qm``: virtual machines of one node of a lab, through the lab's API.
+"""A simulation of Proxmox VE's ``qm``: virtual machines of one node of a lab, through the lab's API.
 
 Started as ``python -m nanny_ops.lab.qm LAB_DIRECTORY NODE PREFIX ARGUMENT...`` by the script in a node's ``bin_dir``.
 """
@@ -13,7 +13,7 @@ from nanny_ops.lab.command_line import QM, Call, Refused
 from nanny_ops.lab.lab_client import Declined, LabClient
 
 GIB = 1 << 30
-#: Seconds between two looks at a program in a guest.
+#: Seconds between two polls of a program in a guest.
 PAUSE = 0.2
 #: What the API answers, and what the program prints, when a program is not there.
 WORKER_DIED = 596
@@ -26,7 +26,7 @@ MISSING = (
 
 
 def perform(client: LabClient, call: Call) -> None:
-    """Do what was asked and print what the program prints. Raises Refused."""
+    """Run a command and print what the program prints. Raises Refused."""
     if call.command == "list":
         print(listing(client.ask("GET", f"/nodes/{client.node}/qemu", {"full": 1})), end="")
     elif call.command == "guest exec":
@@ -53,7 +53,7 @@ def listing(rows: list[dict[str, Any]]) -> str:
 
 
 def _execute(client: LabClient, call: Call) -> None:
-    """Run a program in a guest; whatever it comes to, this ends with 0."""
+    """Run a program in a guest; this exits with 0 whatever its result."""
     if not call.rest:
         raise QM.wrong_parameters(call.command, {"extra-args": "property is missing and it is not optional"})
     body: dict[str, Any] = {"command": call.rest}

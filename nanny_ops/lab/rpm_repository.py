@@ -7,7 +7,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.lab.sample_packages import INSTALLED, OFFERED, STUCK, SamplePackage
 from nanny_ops.machine.run import run
 
-#: Where it is in the root, and where the packages lie that are installed from the start.
+#: Its path in the root, and that of the packages that are installed initially.
 OFFER, OLD = "srv/rpm", "srv/rpm-old"
 #: Seconds for one of the programs.
 DEADLINE = 120.0
@@ -44,7 +44,9 @@ _ADVISORY = """<?xml version="1.0" encoding="UTF-8"?>
 def lay_rpm_repository(root: Path) -> None:
     """Install the old packages in a root, offer the newer ones to dnf and zypper. Raises MachineError."""
     (root / "etc/rpm").mkdir(parents=True, exist_ok=True)
-    (root / "etc/rpm/macros.lab").write_text("%_dbpath /var/lib/rpm\n")  # Debian's own is in the home of who asks
+    (root / "etc/rpm/macros.lab").write_text(
+        "%_dbpath /var/lib/rpm\n"
+    )  # Debian's default is in the caller's home directory
     build(root, INSTALLED, OLD)
     offer(root, (*OFFERED, STUCK))
     inside(root, "sh", "-c", f"rpm --install --nodeps /{OLD}/noarch/*.rpm")
@@ -54,7 +56,7 @@ def lay_rpm_repository(root: Path) -> None:
 
 
 def offer(root: Path, wares: Iterable[SamplePackage]) -> None:
-    """Let the repository hold these packages. Raises MachineError."""
+    """Fill the repository with these packages. Raises MachineError."""
     wares = tuple(wares)
     build(root, wares, OFFER)
     inside(root, "createrepo_c", "--quiet", f"/{OFFER}")

@@ -1,11 +1,11 @@
-"""Wares: the small packages that a lab offers through package managers other than apt, in an old and a new version."""
+"""The small packages that a lab offers through package managers other than apt, in an old and a new version."""
 
 from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True)
 class SamplePackage:
-    """One package: ``needs`` are dependencies in the manager's own words, ``security`` marks it as such an update."""
+    """One package: ``needs`` are dependencies in the package manager's syntax, ``security`` marks a security update."""
 
     name: str
     version: str
@@ -27,5 +27,5 @@ OFFERED = (
     SamplePackage("nanny-tls", "1.1", security=True),
     SamplePackage("nanny-web", "2.0", ("nanny-lib >= 2.0", "nanny-new")),
 )
-#: An update that cannot be installed, for what it needs is nowhere. pacman would refuse every upgrade over it.
+#: An update that cannot be installed, since its dependency does not exist. pacman would refuse every upgrade over it.
 STUCK = SamplePackage("nanny-stuck", "2.0", ("nanny-nowhere",))

@@ -1,7 +1,7 @@
 """``./run molecule``: play scenarios of Molecule one after the other, and end with a table of them.
 
-``./run molecule agent -- --destroy never`` hands what follows ``--`` to ``molecule test``. Another command of
-Molecule takes the place of ``test`` by ``--command``: ``./run molecule agent --command converge``.
+``./run molecule agent -- --destroy never`` passes what follows ``--`` to ``molecule test``. Another command of Molecule
+takes the place of ``test`` by ``--command``: ``./run molecule agent --command converge``.
 """
 
 import argparse
@@ -21,12 +21,12 @@ from nanny_ops.lab.testbed_keeper import OWNER, sweep
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "molecule"
-#: Commands that leave the machines up for a person to look at, until ``destroy``.
+#: Commands that leave the machines up for inspection, until ``destroy``.
 LASTING = ("create", "prepare", "converge", "idempotence", "verify", "side-effect", "login", "list", "check")
 COMMANDS = ("test", "destroy", "cleanup", "syntax", "reset", *LASTING)
 #: Seconds for a scenario, images that have to be built included.
 DEADLINE = 3600.0
-#: What an interrupted program ends with.
+#: The exit code of an interrupted program.
 INTERRUPTED = 130
 
 
@@ -80,7 +80,7 @@ def play(
 
 
 def conduct(command: str, options: Sequence[str], environ: Mapping[str, str]) -> Callable[[str], int]:
-    """Return what has Molecule carry out a command on a scenario, and destroy what it was at when interrupted."""
+    """Return a function that runs a Molecule command on a scenario, and destroys the scenario if interrupted."""
     program = str(Path(sys.executable).parent / "molecule")
 
     def run(name: str) -> int:

@@ -1,8 +1,8 @@
 """A SIMULATED guest: a directory and a table of packages, for machines without root or LXC.
 
-It runs the shipped apt script against stand-ins for apt and dpkg. It proves nothing about a real container: programs
-run on this host (as nobody, if the lab is root's), without namespaces, and absolute paths in their arguments are
-rewritten into the directory. Absolute paths inside a script are not.
+It runs the shipped apt script against simulated apt and dpkg. It proves nothing about a real container: programs run on
+this host (as nobody, if the lab is root's), without namespaces, and absolute paths in their arguments are rewritten
+into the directory. Absolute paths inside a script are not.
 """
 
 import errno
@@ -56,7 +56,7 @@ class SimulatedGuest:
 
     @property
     def rootfs(self) -> Path:
-        """Return the directory that stands for its file system."""
+        """Return the directory that serves as its file system."""
         return self.directory / "root"
 
     @property
@@ -65,7 +65,7 @@ class SimulatedGuest:
         return self.rootfs / "var/lib/simulated/packages.tsv"
 
     def create(self, hostname: str, packages: list[Package], stand_ins: Path) -> None:
-        """Make the directories and the stand-ins for apt and dpkg."""
+        """Make the directories and the simulated apt and dpkg."""
         for relative in (*OWN, "var/log", "var/tmp", "var/lib/simulated", "var/lib/dpkg", "var/lib/apt/lists"):
             (self.rootfs / relative).mkdir(parents=True, exist_ok=True)
         (self.rootfs / "etc/hostname").write_text(hostname + "\n")
@@ -82,7 +82,7 @@ class SimulatedGuest:
         self.table.write_text("".join(rows))
 
     def packages(self) -> list[Package]:
-        """Return the table of packages as it stands."""
+        """Return the current table of packages."""
         rows = (line.split("\t") for line in self.table.read_text().splitlines())
         return [Package(name, installed, candidate, kind == "security") for name, installed, candidate, kind in rows]
 
@@ -113,11 +113,11 @@ class SimulatedGuest:
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def keep(self, name: str) -> None:
-        """Keep a copy of its files."""
+        """Save a copy of its files."""
         shutil.copytree(self.rootfs, self.directory / "kept" / name, symlinks=True)
 
     def bring_back(self, name: str) -> None:
-        """Let its files be what was kept."""
+        """Restore the saved files."""
         shutil.rmtree(self.rootfs)
         shutil.copytree(self.directory / "kept" / name, self.rootfs, symlinks=True)
         self._give_to_nobody()
@@ -127,7 +127,7 @@ class SimulatedGuest:
         return (self.directory / "kept" / name).is_dir()
 
     def drop(self, name: str) -> None:
-        """Forget what was kept."""
+        """Delete the saved files."""
         shutil.rmtree(self.directory / "kept" / name, ignore_errors=True)
 
     def enter(self) -> None:
@@ -152,7 +152,7 @@ class SimulatedGuest:
         return str(place) + ("/" if path.endswith("/") else "")
 
     def replace_process(self, argv: list[str], *, keep_env: bool) -> NoReturn:
-        """Turn this process into ``argv``, its own absolute paths rewritten into the guest's directory."""
+        """Replace this process by ``argv``, its own absolute paths rewritten into the guest's directory."""
         own = {
             "PATH": str(self.directory / "bin"),
             "HOME": str(self.rootfs / "root"),

@@ -36,7 +36,7 @@ class SimulatedCluster:
     homes: dict[int, str] = field(default_factory=dict)
 
     def answer(self, node: str, request: Mapping[str, Any]) -> DrainResult:
-        """Carry out the spec of a drain order on a node."""
+        """Execute the spec of a drain order on a node."""
         spec = msgspec.convert(request, DrainSpec)
         if spec.action == "check":
             return DrainResult(outcome="ok", reading=self.read(node))

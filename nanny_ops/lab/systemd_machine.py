@@ -25,7 +25,7 @@ from nanny_ops.machine.run import Done, run
 PROGRAMS = {"systemd-nspawn": "systemd-container", "debootstrap": "debootstrap", "ip": "iproute2"}
 #: Seconds; a boot takes one on an idle machine.
 BOOT_DEADLINE = 90.0
-#: A question that goes lost while the machine comes or goes is asked again.
+#: A query that is lost while the machine starts or stops is repeated.
 ANSWER_DEADLINE = 5.0
 #: The directory in a lab that holds a directory per machine.
 FOLDER = "machines"
@@ -34,7 +34,7 @@ _STATE = Path("/run/systemd/nspawn")
 
 
 def missing() -> list[str]:
-    """Return one sentence per thing that machines lack here; empty when all is there."""
+    """Return one sentence for each missing prerequisite of machines; empty if there is none."""
     sentences = [] if os.geteuid() == 0 else ["Machines need root; run as root or with sudo."]
     packages = sorted({package for program, package in PROGRAMS.items() if shutil.which(program) is None})
     if packages:
@@ -48,9 +48,9 @@ def missing() -> list[str]:
 class SystemdMachine:
     """One machine, its files below ``directory``; use it as a context manager, or :meth:`create` and :meth:`destroy`.
 
-    ``binds`` are this host's paths -> paths in the machine, where they can only be read. Without a ``network``, which
-    whoever gives one has connected, the machine has one of 32768 by its ``number``: two machines at once have the same
-    one time in 32768. ``neighbours`` are names -> addresses that it knows.
+    ``binds`` are this host's paths -> paths in the machine, where they can only be read. A given ``network`` must
+    already be connected. Without one the machine gets one of 32768 by its ``number``, so two machines collide one time
+    in 32768. ``neighbours`` are names -> addresses that it knows.
     """
 
     image: Path
@@ -104,7 +104,7 @@ class SystemdMachine:
         self.destroy()
 
     def create(self) -> None:
-        """Lay its files out and connect it with this host. Raises MachineError."""
+        """Create its files and connect it with this host. Raises MachineError."""
         self._note = MachineNote(self.home)
         self.home.mkdir(parents=True)
         lay_image(self.image, self.rootfs)
@@ -151,18 +151,18 @@ class SystemdMachine:
         return nspawn.first_process(self.name)
 
     def reboot(self, timeout: float = BOOT_DEADLINE) -> None:
-        """Let it restart in order and wait, within ``timeout`` seconds. Raises MachineError."""
+        """Reboot it cleanly and wait, within ``timeout`` seconds. Raises MachineError."""
         before = self.pid()
         self.run(["systemctl", "reboot"])
         self.await_boot(timeout, after=before)
 
     def shut_down(self, timeout: float = TOOL_DEADLINE) -> None:
-        """Let it end in order and wait, within ``timeout`` seconds. Raises MachineError."""
+        """Shut it down cleanly and wait, within ``timeout`` seconds. Raises MachineError."""
         self.run(["systemctl", "poweroff"])
         self._until(lambda: not self.running, timeout, "does not end")
 
     def cut_power(self) -> None:
-        """End all its processes at once; what they had not written is lost, what they had is there. MachineError."""
+        """Kill all its processes at once; unwritten data is lost, written data stays. Raises MachineError."""
         first = self.pid()
         if first is not None:
             os.kill(first, signal.SIGKILL)
@@ -200,7 +200,7 @@ class SystemdMachine:
         return run([*enter, *argv], timeout=timeout, stdin=stdin)
 
     def must(self, *argv: str, timeout: float = 60.0) -> str:
-        """Return what a program says that has to succeed. Raises MachineError with the end of what it said."""
+        """Return the output of a program that must succeed. Raises MachineError with the end of its output."""
         done = self.run(argv, timeout=timeout)
         if done.exit_code != 0:
             output = (done.stderr + done.stdout).decode(errors="replace")[-1200:]
@@ -232,7 +232,7 @@ class SystemdMachine:
         return f"/proc/{first}/root/{path.lstrip('/')}"
 
     def _ask(self, *argv: str) -> str:
-        """Return what a program says, empty where it cannot be asked while the machine comes or goes."""
+        """Return a program's output; empty if it cannot be run while the machine starts or stops."""
         if self.pid() is None:
             return ""
         return self.run(argv, timeout=ANSWER_DEADLINE).stdout.decode(errors="replace").strip()
@@ -269,7 +269,7 @@ class SystemdMachine:
 
 
 def remove(home: Path) -> None:
-    """Remove what a machine is on this host, by its directory alone: processes, groups, link, mount, files.
+    """Remove a machine from this host, given only its directory: processes, groups, link, mount, files.
 
     Raises MachineError.
     """
@@ -300,6 +300,6 @@ def _moved(name: str) -> list[Path]:
 
 
 def _lock(rootfs: Path) -> Path:
-    """Return the file by which systemd-nspawn keeps two machines from using one directory; killed, it leaves it."""
+    """Return the file by which systemd-nspawn keeps two machines from using one directory; it stays after a kill."""
     found = rootfs.stat()
     return _STATE / f"locks/inode-{found.st_dev}:{found.st_ino}"

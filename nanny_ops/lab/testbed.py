@@ -1,4 +1,4 @@
-"""A yard: machines of several images on one network with this host, and a control plane that all of them reach."""
+"""A testbed: machines of several images on one network with this host, and a control plane that all of them reach."""
 
 import contextlib
 import secrets
@@ -20,9 +20,9 @@ from nanny_ops.lab.testbed_plane import TestbedPlane, yard_plane
 
 #: The directory of the package, which machines may read.
 CODE = Path(__file__).parents[1]
-#: Machines that boot at once; more only make each other late on two cores.
+#: Machines that boot at once; more only slow each other down on two cores.
 BOOTING = 2
-#: Networks that are tried; one of 4096 is taken where no other yard stands.
+#: Number of networks to try; one of 4096 is chosen that no other testbed uses.
 TRIES = 16
 KEY_DEADLINE = 30.0
 HOST_KEY = "etc/ssh/ssh_host_ed25519_key.pub"
@@ -58,7 +58,7 @@ class Testbed:
 
     @property
     def key_file(self) -> Path:
-        """Return the private key with which root may come in."""
+        """Return the private key for logging in as root."""
         return self.home / "id_ed25519"
 
     @property
@@ -67,7 +67,7 @@ class Testbed:
         return self.home / "known_hosts"
 
     def describe(self) -> dict[str, Any]:
-        """Return what playbooks have to know: files, addresses, and no secret."""
+        """Return the data that playbooks need: files and addresses, but no secret."""
         found: dict[str, Any] = {
             "home": str(self.home),
             "key_file": str(self.key_file),
@@ -104,7 +104,7 @@ class Testbed:
         return network.host_address
 
     def _connect(self, opening: contextlib.ExitStack) -> MachineNetwork:
-        """Make the network; it is noted as a machine is, and so removed after a crash like one."""
+        """Create the network; it is recorded like a machine, so that it is also removed after a crash."""
         name = f"nm-{secrets.token_hex(3)}"
         home = self.home / FOLDER / name
         note = MachineNote(home)
@@ -146,7 +146,7 @@ class Testbed:
         )
 
     def _admit(self, machine: SystemdMachine) -> None:
-        """Let this host in as root, and know the machine's key."""
+        """Allow this host to log in as root, and record the machine's host key."""
         folder = machine.rootfs / "root/.ssh"
         folder.mkdir(mode=0o700, exist_ok=True)
         (folder / "authorized_keys").write_text(self.key_file.with_suffix(".pub").read_text())

@@ -31,12 +31,12 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.mounts import remove_tree
 from nanny_ops.lab.testbed import Testbed
 
-#: Names the process without which nobody needs the yard any more.
+#: The variable with the PID of the testbed's owner; the testbed ends with that process.
 OWNER = "NANNY_YARD_FOR"
 PLAN, NOTE, PROCESS, LOG = "plan.json", "yard.json", "keeper.pid", "yard.log"
-#: A wish in a directory's file of this name: ``cut`` or ``boot``, and a machine's name. It is removed when fulfilled.
+#: The file with a request: ``cut`` or ``boot``, and a machine's name. It is removed when the request is done.
 WISH = "wish"
-#: What the name of a yard's own directory begins with, and the file in it that its process holds locked.
+#: Prefix of the name of a testbed's directory, and the file in it that its process holds locked.
 SCRATCH, LOCK = "nanny-yard-", "lock"
 #: Seconds until the machines are up: images may have to be built first, a few minutes each.
 START_DEADLINE = 1200.0
@@ -44,22 +44,22 @@ START_DEADLINE = 1200.0
 STOP_DEADLINE = 120.0
 #: Seconds for a machine to boot with its containers.
 SWITCH_DEADLINE = 300.0
-#: Seconds after which a forgotten yard ends.
+#: Seconds after which a forgotten testbed ends.
 LIFETIME = 8 * 3600.0
-#: Seconds between two looks.
+#: Seconds between two polls.
 LOOK = 0.3
 
 
 @dataclass(frozen=True)
 class Process:
-    """A process by its number and the ticks at which it began, so that a reused number is no match."""
+    """A process by its PID and start time in ticks, so that a reused PID does not match."""
 
     pid: int
     ticks: int
 
     @classmethod
     def of(cls, pid: int) -> "Process":
-        """Return the process that has a number now."""
+        """Return the process that has this PID now."""
         return cls(pid, start_ticks(pid))
 
     @classmethod
@@ -72,7 +72,7 @@ class Process:
 
     @property
     def alive(self) -> bool:
-        """Return whether it still runs; one that only waits to be asked for its exit code does not."""
+        """Return whether it still runs; a zombie does not."""
         if self.ticks == 0 or start_ticks(self.pid) != self.ticks:
             return False
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
@@ -80,7 +80,7 @@ class Process:
         return False
 
     def write(self, path: Path) -> None:
-        """Write it down."""
+        """Write it to a file."""
         path.write_text(f"{self.pid} {self.ticks}\n")
 
 
@@ -93,21 +93,21 @@ def owner(environ: Mapping[str, str]) -> Process | None:
 
 
 def start(directory: Path, plan: bytes, environ: Mapping[str, str]) -> None:
-    """Have a yard kept by a process of its own, and return when it is up. Raises SettingsError, MachineError."""
+    """Start a testbed in a separate process, and return when it is up. Raises SettingsError, MachineError."""
     testbed_plan.read(plan)
     running = Process.read(directory / PROCESS)
     if running is not None and running.alive:
-        raise MachineError(f"A yard is kept in {directory} already; stop it first.")
+        raise MachineError(f"A testbed is already running in {directory}; stop it first.")
     sweep()
     directory.mkdir(parents=True, exist_ok=True)
     for stale in (NOTE, LOG, WISH):
         (directory / stale).unlink(missing_ok=True)
     (directory / PLAN).write_bytes(plan)
     argv = [sys.executable, "-m", "nanny_ops.lab.testbed_keeper", "keep", str(directory)]
-    child = Child("the yard", argv, environ, directory / LOG)
+    child = Child("the testbed", argv, environ, directory / LOG)
     up = False
     try:
-        child.await_words("yard is up", START_DEADLINE)
+        child.await_words("testbed is up", START_DEADLINE)
         up = True
     finally:
         if not up:
@@ -115,14 +115,14 @@ def start(directory: Path, plan: bytes, environ: Mapping[str, str]) -> None:
 
 
 def stop(directory: Path) -> None:
-    """End the yard of a directory; safe where there is none. Raises MachineError when it does not end."""
+    """End the testbed of a directory; safe where there is none. Raises MachineError when it does not end."""
     process = Process.read(directory / PROCESS)
     if process is not None and process.alive:
         os.kill(process.pid, signal.SIGTERM)
         ends = time.monotonic() + STOP_DEADLINE
         while process.alive:
             if time.monotonic() > ends:
-                raise MachineError(f"The yard of {directory} does not end; its process is {process.pid}.")
+                raise MachineError(f"The testbed of {directory} does not end; its process is {process.pid}.")
             time.sleep(LOOK)
     sweep()
     for left in (PLAN, NOTE, PROCESS, WISH):
@@ -130,7 +130,7 @@ def stop(directory: Path) -> None:
 
 
 def sweep(place: Path | None = None) -> None:
-    """Remove what yards have left whose process was killed, their files below ``place``, by default the usual one."""
+    """Remove the leftovers of killed testbeds, whose files are below ``place`` or by default in the usual place."""
     systemd_machine.remove_abandoned()
     for lock in (place or Path(tempfile.gettempdir())).glob(f"{SCRATCH}*/{LOCK}"):
         with contextlib.suppress(FileNotFoundError, BlockingIOError), lock.open("r+") as held:
@@ -139,10 +139,10 @@ def sweep(place: Path | None = None) -> None:
 
 
 def switch(directory: Path, wish: str, name: str) -> None:
-    """Have a machine of a yard cut or booted, and return when it is. Raises SettingsError, MachineError."""
+    """Cut the power of a testbed's machine, or boot it, and wait until done. Raises SettingsError, MachineError."""
     process = Process.read(directory / PROCESS)
     if process is None or not process.alive:
-        raise MachineError(f"No yard is kept in {directory}.")
+        raise MachineError(f"No testbed is running in {directory}.")
     plan = testbed_plan.read((directory / PLAN).read_bytes())
     if name not in [machine.name for machine in plan.machines]:
         raise SettingsError(f"There is no machine '{name}'.")
@@ -154,7 +154,7 @@ def switch(directory: Path, wish: str, name: str) -> None:
 
 
 def _fulfilled(directory: Path, process: Process, ends: float) -> bool:
-    """Wait until a wish is gone; False where its keeper is, or the time is over."""
+    """Wait until a request is done; False if the keeper has exited or the time is over."""
     while (directory / WISH).exists():
         if not process.alive or time.monotonic() > ends:
             return False
@@ -163,7 +163,7 @@ def _fulfilled(directory: Path, process: Process, ends: float) -> bool:
 
 
 def fulfil(directory: Path, yard: Testbed) -> None:
-    """Do what a wish asks for, if there is one. Raises MachineError."""
+    """Perform the pending request, if there is one. Raises MachineError."""
     with contextlib.suppress(FileNotFoundError):
         wish, name = (directory / WISH).read_text().split()
         yard.switch(name, on=wish == "boot")
@@ -171,7 +171,7 @@ def fulfil(directory: Path, yard: Testbed) -> None:
 
 
 def keep(directory: Path, environ: Mapping[str, str]) -> str:
-    """Open the yard that a directory plans, and keep it until it is not needed any more; return why."""
+    """Open the testbed planned in a directory, and keep it until it is no longer needed; return the reason."""
     needed_by = owner(environ)
     plan = testbed_plan.read((directory / PLAN).read_bytes())
     Process.of(os.getpid()).write(directory / PROCESS)
@@ -179,7 +179,7 @@ def keep(directory: Path, environ: Mapping[str, str]) -> str:
     try:
         with _scratch() as home, Testbed(plan, home, cache_dir(dict(environ))) as yard:
             note.write_bytes(testbed_plan.to_json(yard.describe()))
-            print("The yard is up.", flush=True)
+            print("The testbed is up.", flush=True)
             return _linger(yard, note, needed_by, time.monotonic() + LIFETIME)
     finally:
         note.unlink(missing_ok=True)
@@ -189,7 +189,7 @@ def keep(directory: Path, environ: Mapping[str, str]) -> str:
 def _linger(yard: Testbed, note: Path, needed_by: Process | None, until: float) -> str:
     while True:
         if needed_by is not None and not needed_by.alive:
-            return "who asked for it is gone"
+            return "its owner has exited"
         if not note.exists():
             return "its note is gone"
         if time.monotonic() > until:
@@ -202,7 +202,7 @@ def _linger(yard: Testbed, note: Path, needed_by: Process | None, until: float) 
 
 @contextlib.contextmanager
 def _scratch() -> Iterator[Path]:
-    """Yield a directory outside of what Molecule clears while machines run; locked, so that no sweep takes it."""
+    """Yield a directory outside of what Molecule clears while machines run; locked, so that no sweep removes it."""
     home = Path(tempfile.mkdtemp(prefix=SCRATCH))
     with (home / LOCK).open("w") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
@@ -214,15 +214,15 @@ def _scratch() -> Iterator[Path]:
 
 def _interrupt(*_signal: object) -> NoReturn:
     for further in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(further, signal.SIG_IGN)  # removing is not cut short
+        signal.signal(further, signal.SIG_IGN)  # the removal must not be interrupted
     raise KeyboardInterrupt
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Do what the command line says and return the exit code."""
-    parser = argparse.ArgumentParser(prog="yard_keeper", description=str(__doc__).splitlines()[0])
+    parser = argparse.ArgumentParser(prog="testbed_keeper", description=str(__doc__).splitlines()[0])
     parser.add_argument("command", choices=("start", "keep", "stop", "cut", "boot"))
-    parser.add_argument("directory", type=Path, help="Where its plan, its note and its log lie.")
+    parser.add_argument("directory", type=Path, help="Directory of its plan, description and log.")
     parser.add_argument("machine", nargs="?", default="", help="Which one to cut or boot.")
     options = parser.parse_args(argv)
     directory = options.directory.absolute()
@@ -236,12 +236,12 @@ def main(argv: Sequence[str] | None = None) -> int:
         elif options.command in ("cut", "boot"):
             switch(directory, options.command, options.machine)
         else:
-            print(f"The yard ends: {keep(directory, os.environ)}.", flush=True)
+            print(f"The testbed ends: {keep(directory, os.environ)}.", flush=True)
     except KeyboardInterrupt:
-        print("The yard ends: it was told to.", flush=True)
+        print("The testbed ends: it was stopped.", flush=True)
         return 0 if options.command == "keep" else 1
     except (NannyError, httpx.HTTPError) as error:
-        print(f"yard: {error}", file=sys.stderr)
+        print(f"testbed: {error}", file=sys.stderr)
         return 1
     return 0
 

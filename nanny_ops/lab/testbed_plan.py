@@ -1,4 +1,4 @@
-"""Which machines a yard has: names, images and what is laid into them, as a scenario of Molecule writes it."""
+"""Which machines a testbed has: names, images and what is installed in them, as a scenario of Molecule writes it."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -50,7 +50,7 @@ class MachinePlan(msgspec.Struct, frozen=True):
 
 
 class TestbedPlan(msgspec.Struct, frozen=True):
-    """A yard: its machines, and whether a control plane serves on this host.
+    """A testbed: its machines, and whether a control plane serves on this host.
 
     Without machines it serves at ``address``, one of this host that machines from elsewhere reach. With ``proxmox``, a
     release, the machines with ``lab`` are nodes of a cluster of it; their names are pve1, pve2 ...
@@ -74,7 +74,7 @@ class TestbedPlan(msgspec.Struct, frozen=True):
 
 
 def read(text: bytes) -> TestbedPlan:
-    """Return the plan in a JSON text, where machines may have what only Molecule knows. Raises SettingsError."""
+    """Return the plan in a JSON text, where machines may have keys that only Molecule uses. Raises SettingsError."""
     try:
         plan = msgspec.json.decode(text, type=TestbedPlan)
     except msgspec.DecodeError as error:
@@ -100,7 +100,7 @@ def binds(plan: MachinePlan, cache: Path, code: Path, mirror: str = "") -> dict[
 def _check(plan: TestbedPlan) -> None:
     names = [machine.name for machine in plan.machines]
     if not (names or plan.address) or len(names) > MOST_MACHINES:
-        raise SettingsError(f"A yard has 1 to {MOST_MACHINES} machines, not {len(names)}.")
+        raise SettingsError(f"A testbed has 1 to {MOST_MACHINES} machines, not {len(names)}.")
     if len(set(names)) < len(names):
         raise SettingsError("Two machines have the same name.")
     if plan.proxmox:

@@ -1,4 +1,4 @@
-"""The control plane of a yard: served on this host with TLS, with an administrator and a token of theirs."""
+"""The control plane of a testbed: served on this host with TLS, with an administrator and a token of theirs."""
 
 import contextlib
 import os
@@ -15,11 +15,11 @@ import trustme
 from nanny_ops.lab.child_process import Child, nursery
 
 EMAIL = "admin@example.com"
-#: What the token of a yard may do: everything that the collection asks for.
+#: What the token of a testbed may do: everything that the collection asks for.
 SCOPES = ("read", "patch", "enrol", "admin")
-#: Seconds for each step; on idle cores they are two.
+#: Seconds for each step; two are enough on idle cores.
 PATIENCE = 120.0
-#: By which machines know this host.
+#: The name by which machines know this host.
 HOST_NAME = "host"
 
 

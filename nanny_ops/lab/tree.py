@@ -9,7 +9,7 @@ from pathlib import Path
 def tree_hash(root: Path, volatile: tuple[str, ...] = ()) -> dict[str, str]:
     """Return relative path -> mode, owner and digest of the content or link, for all but the volatile paths.
 
-    A volatile path, relative to ``root``, stands for itself and everything below it. Times are not part of it.
+    A volatile path, relative to ``root``, covers everything below it. Times are not part of it.
     """
     found: dict[str, str] = {}
     for directory, names, files in os.walk(root):

@@ -1,7 +1,7 @@
-"""What runs inside the lab's virtual machines: the same simulation as behind containers that are not real.
+"""What runs inside the lab's virtual machines: the same simulation as for simulated containers.
 
-A machine's files are made when something is first done in it. Programs run as nobody, started by
-``python -m nanny_ops.lab.vm_simulation DIRECTORY VMID INPUT PROGRAM ARGUMENT...``.
+A machine's files are made when something is first done in it. Programs run as nobody, started by ``python -m
+nanny_ops.lab.vm_simulation DIRECTORY VMID INPUT PROGRAM ARGUMENT...``.
 """
 
 import os
@@ -47,12 +47,12 @@ class SimulatedInside:
             self._pool.submit(work)
 
     def close(self) -> None:
-        """End what runs and take no more."""
+        """End running programs and accept no more."""
         self._closing.set()
         self._pool.shutdown(wait=True, cancel_futures=True)
 
     def has(self, guest: Guest, program: str) -> bool:
-        """Return whether there is such a program; none is there in a Windows."""
+        """Return whether there is such a program; a Windows machine has none."""
         if str(guest.conf.get("ostype", "l26")).startswith("w"):
             return False
         machine = self._machine(guest)
@@ -75,7 +75,7 @@ class SimulatedInside:
                 stopping=self._closing.is_set,
                 grace=GRACE,
             )
-            # What the agent does not take leaves the program waiting for somebody to read it.
+            # Output that the agent does not read leaves the program blocked.
             hangs = done.stdout_truncated or done.stderr_truncated or done.timed_out
             return Ended(None if hangs else done.exit_code, out.read_bytes(), err.read_bytes())
 
@@ -110,7 +110,7 @@ class SimulatedInside:
 
 
 def main(arguments: list[str]) -> None:
-    """Turn this process into a program of a machine, with a file of this host as its input."""
+    """Replace this process by a program of a machine, with a file of this host as its input."""
     directory, vmid, given, *argv = arguments
     descriptor = os.open(given, os.O_RDONLY)
     os.dup2(descriptor, 0)

@@ -1,1 +1,1 @@
-"""The stand-in's HTTP API."""
+"""The simulated HTTP API of Proxmox VE."""

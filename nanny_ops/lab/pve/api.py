@@ -1,4 +1,4 @@
-"""The calls of Proxmox VE's HTTP API: who asks, is there such a call, may they, whose node, what does it answer."""
+"""Dispatch calls of Proxmox VE's HTTP API: authenticate, route, authorize, choose the node, and respond."""
 
 import json
 import random
@@ -44,7 +44,7 @@ class Api:
     clock: Clock = time.time
     #: Seconds before a 401 is sent; real Proxmox VE takes three.
     refusal_delay: float = 3.0
-    #: Part of the real seconds that an unreachable node takes to be found so.
+    #: Fraction of the real time after which a node is found to be unreachable.
     patience: float = 1.0
     certificates: dict[str, list[Row]] = field(default_factory=dict)
     #: What runs in virtual machines.
@@ -56,7 +56,7 @@ class Api:
         """Read the release's calls."""
         self.table = table(self.cluster.release)
         self.login = Login(self.access)
-        #: Held by who reads and changes state in several steps.
+        #: Held while state is read and changed in several steps.
         self.lock = threading.RLock()
 
     def node(self, name: str) -> Callable[[Request], Reply]:

@@ -1,4 +1,4 @@
-"""One understood call: who asks for what, with which parameters; and how its answer differs from plain ``data``."""
+"""One parsed call: the caller, the route and its parameters; and responses other than plain ``data``."""
 
 from dataclasses import dataclass, field
 from typing import Any

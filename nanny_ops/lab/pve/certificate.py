@@ -1,7 +1,7 @@
 """The cluster's own CA and one certificate per node, with the extensions that pve-cluster gives them.
 
 The CA has no keyUsage, as all those that were made before pve-cluster 9.1.2 (April 2026): Python 3.13 refuses it unless
-configured otherwise. Keys are elliptic ones, for an RSA key of 4096 bits takes a second.
+configured otherwise. Keys are elliptic-curve keys, since an RSA key of 4096 bits takes a second.
 """
 
 import ipaddress
@@ -41,7 +41,7 @@ class _Pair:
 
 @dataclass
 class Authority:
-    """A throw-away CA; its files lie where Proxmox VE keeps them below ``directory``."""
+    """A throw-away CA; its files are stored where Proxmox VE keeps them below ``directory``."""
 
     directory: Path
     _root: _Pair = field(default_factory=lambda: _make_ca("PVE Cluster Manager CA"), repr=False)
@@ -62,7 +62,7 @@ class Authority:
         self.file.write_bytes(self.root_pem)
 
     def renew(self) -> None:
-        """Make the CA again, as 'pvecm updatecerts' does after its files were removed; nodes need new certificates."""
+        """Regenerate the CA, as 'pvecm updatecerts' does after its files were removed; nodes need new certificates."""
         self._root = _make_ca("PVE Cluster Manager CA")
         self.write()
 
@@ -75,7 +75,7 @@ class Authority:
         return self._keep(node, OWN, _sign(self._root, known, OU="PVE Cluster Node", O="Proxmox Virtual Environment"))
 
     def upload(self, node: str, *names: str) -> tuple[ssl.SSLContext, bytes]:
-        """Do the same with a certificate by another CA for ``names`` alone, as by ACME, its issuer behind it."""
+        """Do the same with a certificate by another CA for ``names`` alone, as by ACME, followed by its issuer."""
         issuer = _make_ca("Some public CA")
         return self._keep(node, CUSTOM, _sign(issuer, names), issuer.pem)
 
@@ -84,7 +84,7 @@ class Authority:
         return CUSTOM if (self.directory / "nodes" / node / f"{CUSTOM}.pem").exists() else OWN
 
     def load(self, context: ssl.SSLContext, node: str) -> None:
-        """Let a server show the certificate that its node has now, in connections from now on."""
+        """Reload a node's certificate into its server, for new connections."""
         file = self.directory / "nodes" / node / self.shown(node)
         context.load_cert_chain(file.with_suffix(".pem"), file.with_suffix(".key"))
 

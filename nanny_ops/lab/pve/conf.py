@@ -10,7 +10,7 @@ from typing import Any
 
 from nanny_ops.lab.pve.state.guest import CONF_DIRECTORY, Conf, Guest
 
-#: Kind -> how the file heads what waits for the next start.
+#: Kind -> the heading of pending settings in the file.
 PENDING = {"lxc": "pve:pending", "qemu": "PENDING"}
 
 
@@ -62,11 +62,11 @@ class ConfTree:
     directory: Path
 
     def path(self, guest: Guest) -> Path:
-        """Return where a guest's file lies."""
+        """Return the path of a guest's file."""
         return self.directory / "nodes" / guest.node / CONF_DIRECTORY[guest.kind] / f"{guest.vmid}.conf"
 
     def write(self, guest: Guest) -> None:
-        """Write a guest's file, whole or not at all."""
+        """Write a guest's file atomically."""
         path = self.path(guest)
         path.parent.mkdir(parents=True, exist_ok=True)
         fresh = path.with_suffix(f".tmp.{os.getpid()}")

@@ -1,7 +1,7 @@
-"""Faults on the way between a client and a node: answers late, cut, packed or refused, whatever the state says.
+"""Network faults between a client and a node: late, truncated, compressed or refused responses.
 
-A list of faults may grow and shrink while clients ask; each answer passes through those that fit it, in order. What is
-wrong with a node itself, such as a daemon that is stopped, belongs to its state.
+A list of faults may grow and shrink while clients send requests; each response passes through those that match it, in
+order. What is wrong with a node itself, such as a daemon that is stopped, belongs to its state.
 """
 
 import gzip
@@ -17,7 +17,7 @@ from nanny_ops.lab.pve.server import Answer, Reply, Request
 
 _API = re.compile(r"/api2/(?:json|extjs)")
 _EVERYTHING = 1 << 62
-#: Makes another answer of an answer.
+#: Transforms a response.
 Bend = Callable[[Reply], Reply]
 
 
@@ -32,7 +32,7 @@ class Ask:
 
 @dataclass
 class Fault:
-    """One fault: ``bend`` is done to answers of requests for which ``when`` holds; ``left`` times, None for ever."""
+    """One fault: ``bend`` transforms responses to requests that match ``when``; ``left`` times, None for ever."""
 
     bend: Bend
     when: Callable[[Ask], bool]
@@ -47,21 +47,21 @@ class Faults:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add(self, *faults: Fault) -> None:
-        """Let these faults happen from now on."""
+        """Add these faults."""
         with self._lock:
             self._all += faults
 
     def clear(self) -> None:
-        """Let no fault happen any more."""
+        """Remove all faults."""
         with self._lock:
             self._all.clear()
 
     def around(self, node: str, answer: Answer) -> Answer:
-        """Return what answers on a node's port, faults and all."""
+        """Return the handler of a node's port, wrapped in the faults."""
 
         def bent(request: Request) -> Reply:
             faults = self._take(_ask(node, request))
-            # A no comes before the work is done, so that a refused order changes nothing.
+            # A refusal comes before the work is done, so that a refused request changes nothing.
             refused = next((fault for fault in faults if isinstance(fault.bend, Refuse)), None)
             reply = Reply(200, "OK", b"") if refused else answer(request)
             for fault in faults:

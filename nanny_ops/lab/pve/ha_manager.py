@@ -1,8 +1,8 @@
 """The HA manager: it sees every few seconds in which state guests are wanted, and starts and stops them by itself.
 
-Whoever asks for a start or a stop of a managed guest only changes what is wanted. Each change takes a round to be seen
-and one more to be carried out. A container that does not shut down in time leaves its resource in ``error``; a machine
-is killed then.
+A request to start or stop a managed guest only changes its wanted state. Each change takes a round to be seen and one
+more to be carried out. A container that does not shut down in time leaves its resource in ``error``; a machine is
+killed then.
 """
 
 import threading
@@ -19,7 +19,7 @@ from nanny_ops.lab.pve.state.task import Worker
 
 #: Seconds of a round.
 ROUND = 10.0
-#: Seconds between two looks at a task, which never ends in a lab that is being closed.
+#: Seconds between two polls of a task, which never ends in a lab that is being closed.
 PAUSE = 0.5
 #: Seconds that a guest gets to shut down unless the stop names others.
 SHUTDOWN = 60
@@ -34,7 +34,7 @@ class Manager:
     _thread: threading.Thread | None = None
 
     def run(self) -> None:
-        """Begin to see to the guests in the background."""
+        """Start managing the guests in the background."""
         self._thread = threading.Thread(target=self._go_on, name="lab-ha", daemon=True)
         self._thread.start()
 
@@ -51,7 +51,7 @@ class Manager:
                 self.act()
 
     def act(self) -> None:
-        """Carry out what the last round has decided, then look at what is wanted now."""
+        """Perform what the last round has decided, then read the wanted states."""
         for sid in list(self.api.cluster.ha):
             resource = self.api.cluster.ha[sid]
             guest = self.api.cluster.guests.get(resource.vmid)
@@ -94,7 +94,7 @@ class Manager:
         return resource.state
 
     def _decide(self, sid: str, state: str) -> None:
-        """Write down which state comes next, by what is wanted now."""
+        """Set the next state from the wanted one."""
         resource = self.api.cluster.ha[sid]
         wanted, timeout = resource.wanted, resource.timeout
         if resource.asked is not None and state == "started":
@@ -114,7 +114,7 @@ class Manager:
             power.end(self.api, guest, worker, timeout or SHUTDOWN, force=guest.kind == "qemu")
 
     def _task(self, guest: Guest, verb: str, work: Callable[[Worker], None]) -> None:
-        """Have a task do it and wait for its end, whatever that is."""
+        """Run it as a task and wait for its end, whatever the result."""
         kind = ("vz" if guest.kind == "lxc" else "qm") + verb
         upid = self.api.tasks.begin(guest.node, kind, guest.vmid, ROOT, work)
         task = self.api.tasks.find(guest.node, upid)

@@ -1,4 +1,4 @@
-"""How a request proves who makes it: an API token, or a ticket with a second token against forged requests."""
+"""Authentication of requests: an API token, or a ticket with a second token against forged requests."""
 
 import base64
 import hashlib
@@ -11,7 +11,7 @@ from urllib.parse import unquote
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.access import Access
 
-#: Seconds that a ticket is good for.
+#: Seconds that a ticket is valid.
 TICKET_LIFE = 7200
 _COOKIE = re.compile(r"PVEAuthCookie=([^;]+)")
 
@@ -24,7 +24,7 @@ class Login:
     key: bytes = field(default=b"lab", repr=False)
 
     def identify(self, method: str, headers: Mapping[str, str], now: float) -> str:
-        """Return who asks: a token's id or a user's. Raises Refusal 401, to be answered late."""
+        """Return the caller: the id of a token or a user. Raises Refusal 401, to be answered late."""
         header = headers.get("authorization", "")
         if header.startswith(("PVEAPIToken=", "PVEAPIToken ")):
             return self._token(header[len("PVEAPIToken=") :], now)

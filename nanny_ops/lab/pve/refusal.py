@@ -1,4 +1,4 @@
-"""How Proxmox VE says no: a status, a sentence in the reason phrase, and a body that repeats it or is empty."""
+"""Errors of Proxmox VE: a status, a message in the reason phrase, and a body that repeats it or is empty."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -26,7 +26,7 @@ class Refusal(Exception):
         """Return the body's JSON, or None where the body is empty: 401, 595 and 596."""
         if self.status in {401, 595, 596}:
             return None
-        if self.status in {424, 501}:  # the only ones whose sentence has no newline behind it
+        if self.status in {424, 501}:  # the only ones whose message has no trailing newline
             return {"data": None, "message": self.text}
         found: dict[str, Any] = {"data": None, "message": self.text + "\n"}
         return found | ({"errors": dict(self.errors)} if self.errors is not None else {})
@@ -45,7 +45,7 @@ class PasswordWrong(Refusal):
     """A wrong password: held back like every 401, but with a body."""
 
     def __init__(self) -> None:
-        """Say so."""
+        """Set the fixed message."""
         super().__init__(401, "authentication failure", delay=True)
 
     def answer(self) -> dict[str, Any] | None:

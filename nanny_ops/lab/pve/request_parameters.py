@@ -1,4 +1,4 @@
-"""What a request brings with it: parameters in its query, as a form or as JSON."""
+"""The parameters of a request: in its query, as a form or as JSON."""
 
 import json
 import re
@@ -53,7 +53,7 @@ def _json(text: str, where: str) -> dict[str, Value]:
 
 
 def _complaint(text: str, error: json.JSONDecodeError, where: str) -> str:
-    """Return what Perl's parser says; of its many sentences the two commonest."""
+    """Return the message of Perl's parser; only its two most common ones are imitated."""
     rest = text[error.pos :]
     near = f'at character offset {error.pos} (before "{rest[:20]}") at {where}'
     if re.match(r"Expecting property name", error.msg):

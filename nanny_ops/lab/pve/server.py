@@ -1,4 +1,4 @@
-"""A small HTTPS server over h11, because the error's text must stand in the reason phrase, which ASGI cannot say."""
+"""A small HTTPS server over h11, because the error's text must be in the reason phrase, which ASGI cannot set."""
 
 import asyncio
 import ssl
@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 import h11
 
 SERVER = "pve-api-daemon/3.0"
-#: Bytes of a request's body that are taken.
+#: Maximum bytes of a request's body.
 BODY_CAP = 1 << 20
 #: Seconds that an idle connection is kept, and that a request may take to arrive.
 PATIENCE = 30.0
@@ -120,7 +120,7 @@ class Server:
         except (OSError, h11.RemoteProtocolError, TimeoutError):
             pass  # the peer disconnected or broke the protocol; it cannot be answered
         except asyncio.CancelledError:
-            writer.transport.abort()  # the lab closes; asyncio's own callback cannot bear a cancelled connection
+            writer.transport.abort()  # the lab closes; asyncio's own callback cannot handle a cancelled connection
         finally:
             connection = writer.transport
             if not connection.is_closing():  # closed twice, a TLS transport cannot be aborted

@@ -34,7 +34,7 @@ def test_the_owner_is_named_by_the_environment() -> None:
 @pytest.mark.parametrize(
     ("needed_by", "noted", "until", "reason"),
     [
-        (GONE, True, 1e12, "who asked for it is gone"),
+        (GONE, True, 1e12, "its owner has exited"),
         (None, False, 1e12, "its note is gone"),
         (None, True, 0.0, "its time is over"),
     ],
@@ -87,11 +87,11 @@ def test_a_wish_is_fulfilled_once(tmp_path: Path) -> None:
 
 
 def test_only_a_machine_of_a_yard_that_stands_is_switched(tmp_path: Path) -> None:
-    with pytest.raises(MachineError, match="No yard"):
+    with pytest.raises(MachineError, match="No testbed"):
         testbed_keeper.switch(tmp_path, "cut", "a")
     (tmp_path / testbed_keeper.PLAN).write_bytes(b'{"machines": [{"name": "a"}]}')
     GONE.write(tmp_path / testbed_keeper.PROCESS)
-    with pytest.raises(MachineError, match="No yard"):
+    with pytest.raises(MachineError, match="No testbed"):
         testbed_keeper.switch(tmp_path, "cut", "a")
     Process.of(os.getpid()).write(tmp_path / testbed_keeper.PROCESS)
     with pytest.raises(SettingsError, match="no machine 'b'"):

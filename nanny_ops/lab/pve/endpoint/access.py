@@ -12,7 +12,7 @@ NOTHING = "da39a3ee5e6b4b0d3255bfef95601890afd80709"
 
 
 def permissions(api: Api, call: Call) -> Any:
-    """Answer with what a user or token may do, by path; of others only those with Sys.Audit on /access may know."""
+    """Answer with what a user or token may do, by path; for others, Sys.Audit on /access is required."""
     who = call.text("userid") or call.caller.who
     if who.partition("!")[0] != call.caller.user:
         call.caller.need("/access", "Sys.Audit")
@@ -31,7 +31,7 @@ def _held(api: Api, who: str, path: str) -> dict[str, int]:
 
 
 def users(api: Api, call: Call) -> Any:
-    """Answer with the users; who may see no others sees itself."""
+    """Answer with the users; a caller that may not see others sees only itself."""
     sees_all = call.caller.may_any("/access/groups", ("User.Modify", "Sys.Audit"))
     found = [user for user in api.access.users.values() if sees_all or user.userid == call.caller.user]
     return api.shuffled([{"userid": user.userid, "realm-type": user.realm} | _user(user) for user in found])

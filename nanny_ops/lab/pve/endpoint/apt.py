@@ -12,14 +12,14 @@ from nanny_ops.lab.pve.state.software import Package, Update
 from nanny_ops.lab.pve.state.task import Worker
 
 KERNEL = "6.8.12-15-pve"
-#: Seconds that fetching the lists takes where no mirror answers; the task ends well nevertheless.
+#: Seconds that fetching the lists takes where no mirror answers; the task succeeds anyway.
 FETCHING = 85.0
 _SOURCES = "/etc/apt/sources.list.d/debian.sources"
 _FILE_DIGEST = hashlib.sha256(_SOURCES.encode())
 
 
 def pending(api: Api, call: Call) -> Any:
-    """Answer with the updates that a node waits for."""
+    """Answer with a node's pending updates."""
     own = api.cluster.nodes[call.node].updates
     return api.shuffled([_update(u) for u in (software.updates(api.cluster.release) if own is None else own)])
 

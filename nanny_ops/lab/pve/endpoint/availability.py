@@ -1,4 +1,4 @@
-"""The calls about high availability. Recorded is only an installation that manages nothing."""
+"""The calls about high availability. Only an installation without HA resources was recorded."""
 
 from dataclasses import replace
 from typing import Any
@@ -62,7 +62,7 @@ def _resource(resource: HaResource) -> Row:
 
 
 def current(api: Api, call: Call) -> Any:
-    """Answer with how the manager stands, seen from the node that answers."""
+    """Answer with the manager's status, seen from the node that answers."""
     cluster = api.cluster
     text = "OK" if cluster.quorate else f"No quorum on node '{call.answering}'!"
     rows: list[Row] = [

@@ -1,4 +1,4 @@
-"""Backups of guests: what vzdump says while it works, and how it falls back to another mode without a question."""
+"""Backups of guests: vzdump's log, and its automatic fallback to another mode."""
 
 import shlex
 import time
@@ -16,7 +16,7 @@ from nanny_ops.lab.pve.state.task import Interrupted, Worker
 
 #: How an archive is packed -> the end of its name.
 _ENDS = {"0": "", "1": ".lzo", "lzo": ".lzo", "gzip": ".gz", "zstd": ".zst"}
-#: What holds where neither the call nor the node's configuration says otherwise.
+#: Defaults if neither the call nor the node's configuration sets a value.
 _DEFAULTS: dict[str, Any] = {
     "mode": "snapshot",
     "compress": "0",
@@ -42,7 +42,7 @@ _LIMITED = (
 )
 #: Bytes that are read in a second.
 READ = 150_000_000
-#: The least that an archive holds, in bytes.
+#: Minimum size of an archive in bytes.
 LEAST = 80 << 20
 
 
@@ -65,7 +65,7 @@ def vzdump(api: Api, call: Call) -> Any:
 
 
 def defaults(api: Api, call: Call) -> Any:
-    """Answer with how a backup is made where a call does not say."""
+    """Answer with the default options of a backup."""
     name = call.text("storage", "local")
     storage = api.cluster.storages.get(name)
     if storage is None:
@@ -98,7 +98,7 @@ def _job(api: Api, call: Call, worker: Worker, vmids: list[int], storage: str) -
 
 
 def _back_up_guest(api: Api, call: Call, worker: Worker, vmid: int, storage: str) -> bool:
-    """Back one guest up and return whether that went well."""
+    """Back one guest up and return whether it succeeded."""
     backup = _Backup(api, call, worker, storage, api.clock())
     try:
         backup.make(_found(api, call.node, vmid))
@@ -190,7 +190,7 @@ class _Backup:
                 self.api.cluster.records.write(guest)
 
     def mode(self, guest: Guest, *, running: bool) -> str:
-        """Return how it will be done: what is asked for, unless the disks or the guest's state forbid it."""
+        """Return the mode: the requested one, unless the disks or the guest's state forbid it."""
         wanted = self.call.text("mode", "snapshot")
         if not running:
             return "stop"

@@ -1,4 +1,4 @@
-"""The calls about Ceph. Recorded is only that it is not installed; its state goes by the schema."""
+"""The calls about Ceph. Only an installation without it was recorded; its state follows the schema."""
 
 from dataclasses import replace
 from typing import Any
@@ -10,7 +10,7 @@ from nanny_ops.lab.pve.state.cluster import Ceph
 
 
 def status(api: Api, _call: Call) -> Any:
-    """Answer with how Ceph stands. Raises Refusal where there is none."""
+    """Answer with Ceph's status. Raises Refusal where there is none."""
     ceph = _installed(api)
     if ceph.flags:
         checks = {**ceph.checks, "OSDMAP_FLAGS": f"{','.join(sorted(ceph.flags))} flag(s) set"}

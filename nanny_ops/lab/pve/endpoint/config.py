@@ -1,4 +1,4 @@
-"""The calls about a guest's configuration: as it is, as it will be, and how it is changed."""
+"""The calls about a guest's configuration: current and pending values, and changes."""
 
 import random
 import re
@@ -21,7 +21,7 @@ _ABOUT = frozenset({"node", "vmid", "digest", "delete", "revert", "skiplock", "f
 
 
 def config(api: Api, call: Call) -> Any:
-    """Answer with a guest's configuration and its digest: as it will be, with ``current`` as it is."""
+    """Answer with a guest's configuration and its digest: with pending values, or with ``current`` without them."""
     guest = found(api, call)[0]
     if name := call.text("snapshot"):
         return conf.shown(guest, snapshot.existing(guest, name))
@@ -29,7 +29,7 @@ def config(api: Api, call: Call) -> Any:
 
 
 def pending(api: Api, call: Call) -> Any:
-    """Answer with a guest's settings one by one, each with what waits for it."""
+    """Answer with a guest's settings one by one, each with its pending value."""
     guest = found(api, call)[0]
     rows = [_row(guest, key) for key in dict.fromkeys([*guest.conf, *guest.pending])]
     return api.shuffled([*rows, {"key": "digest", "value": conf.digest(guest)}])
@@ -60,7 +60,7 @@ def change_later(api: Api, call: Call) -> str:
 
 
 def _check(api: Api, call: Call) -> None:
-    """Raise Refusal for what is wrong without a look at the guest."""
+    """Raise Refusal for errors that do not depend on the guest."""
     fresh, doomed, undone = _fresh(call, api.dice), _listed(call, "delete"), _listed(call, "revert")
     if not (fresh or doomed or undone):
         raise Refusal(500, "no options specified")

@@ -1,4 +1,4 @@
-"""The calls that open a guest's console: a task that goes on for as long as somebody looks."""
+"""The calls that open a guest's console: a task that runs while the console is open."""
 
 import secrets
 from typing import Any
@@ -7,7 +7,7 @@ from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint.guest import found
 
-#: Seconds that somebody looks, unless the task is aborted; and the first port that consoles are served on.
+#: Seconds that a console stays open unless its task is aborted, and the first port for consoles.
 LOOKS, PORT = 8 * 3600.0, 5900
 
 

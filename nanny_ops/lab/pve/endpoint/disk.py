@@ -1,4 +1,4 @@
-"""The calls about the disks of a node. Only a plain virtual disk has been recorded; the rest goes by the schema."""
+"""The calls about the disks of a node. Only a plain virtual disk has been recorded; the rest follows the schema."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The calls that change who may do what. None has been recorded but that without quorum all fail."""
+"""The calls that change who may do what. The only recorded behaviour is that all fail without quorum."""
 
 import uuid
 from typing import Any
@@ -30,7 +30,7 @@ def add_user(api: Api, call: Call) -> None:
 
 
 def change_user(api: Api, call: Call) -> None:
-    """Change what is said of a user, and whether and how long it may log in. Raises Refusal."""
+    """Change a user's details, and whether and how long it may log in. Raises Refusal."""
     _need_quorum(api)
     user = api.access.users.get(call.text("userid"))
     if user is None:

@@ -40,7 +40,7 @@ def status_index(_api: Api, call: Call) -> Any:
 
 
 def current(api: Api, call: Call) -> Any:
-    """Answer with what a guest does now."""
+    """Answer with a guest's current status."""
     guest, reading = found(api, call)
     row = shape.guest_current(guest, reading, api.cluster.release, api.cluster.nodes[guest.node])
     resource = next(
@@ -81,7 +81,7 @@ def firewall_options(_api: Api, _call: Call) -> Any:
 
 
 def found(api: Api, call: Call) -> tuple[Guest, Reading]:
-    """Return the guest of the path and what it does now. Raises Refusal."""
+    """Return the guest of the path and its current state. Raises Refusal."""
     guest = api.cluster.find(call.node, call.kind, call.vmid)
     return guest, api.cluster.power.read(guest)
 

@@ -31,7 +31,7 @@ _SUPPORTED = (
 )
 #: Those that only a Windows has.
 _DISABLED = frozenset({"get-devices"})
-#: Those whose success is not answered.
+#: Those that send no response on success.
 _SILENT = ("suspend-", "shutdown")
 _OSINFO = {
     "id": "debian",
@@ -60,13 +60,13 @@ def _machine(api: Api, call: Call) -> Guest:
 
 
 def execute(api: Api, call: Call) -> Any:
-    """Start a program and answer with its number."""
+    """Start a program and answer with its PID."""
     guest = _machine(api, call)
     return {"pid": api.programs.start(guest, call.words("command"), call.text("input-data").encode())}
 
 
 def execution(api: Api, call: Call) -> Any:
-    """Answer with how a program stands."""
+    """Answer with a program's status."""
     return api.programs.result(_machine(api, call), call.number("pid"))
 
 
@@ -173,7 +173,7 @@ def _thawed(_api: Api, _guest: Guest) -> Any:
     return "thawed"
 
 
-#: Command -> method, what it results in.
+#: Command -> method, its result.
 _COMMANDS: dict[str, tuple[str, Callable[[Api, Guest], Any]]] = {
     "ping": ("POST", _nothing),
     "info": ("GET", _info),
@@ -191,7 +191,7 @@ _COMMANDS: dict[str, tuple[str, Callable[[Api, Guest], Any]]] = {
 
 def _answering(command: Callable[[Api, Guest], Any]) -> Callable[[Api, Call], Any]:
     def answer(api: Api, call: Call) -> Any:
-        """Answer with what the agent's command results in."""
+        """Answer with the result of the agent's command."""
         return {"result": command(api, _machine(api, call))}
 
     return answer

@@ -1,4 +1,4 @@
-"""Directories of the API: they list their children, some of them others than those that the schema has below them."""
+"""Directories of the API: they list their children, which sometimes differ from those in the schema."""
 
 from dataclasses import dataclass
 from typing import Any

@@ -8,7 +8,7 @@ from nanny_ops.lab.pve.api import Api, Route, Row
 from nanny_ops.lab.pve.call import Body, Call, Raw
 from nanny_ops.lab.pve.state.task import Task
 
-#: What the services of a node say, over and over.
+#: Lines that the services of a node log repeatedly.
 _SAID = (
     ("systemd[1]", "Started {unit}."),
     ("pvedaemon[1042]", "starting server"),
@@ -33,7 +33,7 @@ def _line(node: str, number: int, *, service: str = "") -> str:
 
 
 def syslog(_api: Api, call: Call) -> Any:
-    """Answer with a page of a node's journal, or of what one service said."""
+    """Answer with a page of a node's journal, or of one service's lines."""
     service, start, limit = call.text("service"), call.number("start"), call.number("limit", 50)
     total = LINES // 25 if service else LINES
     numbers = range(start, min(total, start + limit))

@@ -1,4 +1,4 @@
-"""The calls that start and stop guests; most refusals stand only in the task."""
+"""The calls that start and stop guests; most errors appear only in the task."""
 
 import threading
 from collections.abc import Callable
@@ -22,7 +22,7 @@ from nanny_ops.lab.pve.state.task import Work, Worker
 SHUTDOWN_TIMEOUT = 60
 #: Seconds between a machine's end and its start by a reboot.
 AFTER_CLEANUP = 2.0
-#: How a container's system is greeted by 9.x where it may need to nest and must not.
+#: The warning of 9.x for a container that may need nesting and is not allowed it.
 NESTING = "Systemd 252 detected. You may need to enable nesting."
 
 
@@ -40,7 +40,7 @@ def start(api: Api, call: Call) -> Any:
 
 
 def managed(cluster: Cluster, vmid: int) -> HaResource | None:
-    """Return what the HA manager knows of a guest, None where it does not care for it."""
+    """Return a guest's HA resource; None if it is not managed."""
     found = next((resource for resource in cluster.ha.values() if resource.vmid == vmid), None)
     return found if found is not None and found.managed else None
 
@@ -82,7 +82,10 @@ def start_checked(api: Api, guest: Guest, worker: Worker, *, skiplock: bool = Fa
 
 
 def start_now(api: Api, guest: Guest, worker: Worker) -> None:
-    """Start a guest with what waited for it. Raises Refusal; a container that fails to start may stay ``mounted``."""
+    """Start a guest with its pending settings applied.
+
+    Raises Refusal; a container that fails to start may stay ``mounted``.
+    """
     with api.lock:
         if guest.pending:
             guest.apply_pending()
@@ -128,7 +131,7 @@ def shutdown(api: Api, call: Call) -> Any:
     _check_skiplock(call)
     _need_running(api, call)
     if resource := managed(api.cluster, call.vmid):
-        timeout = call.number("timeout", SHUTDOWN_TIMEOUT)  # whether to use force is the manager's own business
+        timeout = call.number("timeout", SHUTDOWN_TIMEOUT)  # the manager decides whether to use force
         return _request(api, call, "stop", partial(_asked_to_stop, api, resource, timeout))
     return begin(api, call, "shutdown", partial(_shutdown, api, call))
 
@@ -163,7 +166,7 @@ def end(api: Api, guest: Guest, worker: Worker, timeout: float, *, force: bool) 
 
 
 def _end_late(api: Api, guest: Guest, seconds: float) -> None:
-    """Let a guest end that was asked to, though nobody waits for it any more."""
+    """Stop a guest that was asked to shut down, after the wait for it has timed out."""
     api.tasks.pace.wait(seconds, threading.Event())
     api.cluster.power.stop(guest)
 
@@ -176,10 +179,10 @@ def reboot(api: Api, call: Call) -> Any:
 
 
 def _reboot(api: Api, call: Call, worker: Worker) -> None:
-    """Reboot, also what the HA manager cares for.
+    """Reboot, also a guest that the HA manager manages.
 
     A container is killed when its time is over; one that is locked, or without quorum, ends and then does not start. A
-    machine is never killed, and it is started by an order of its own after this one has ended.
+    machine is never killed, and it is started by a separate request after this one has ended.
     """
     guest = found(api, call)[0]
     timeout = call.number("timeout", SHUTDOWN_TIMEOUT)
@@ -225,7 +228,7 @@ def _suspend(api: Api, call: Call, worker: Worker) -> None:
 
 
 def resume(api: Api, call: Call) -> Any:
-    """Begin a task that lets a suspended machine go on."""
+    """Begin a task that resumes a suspended machine."""
     return begin(api, call, "resume", partial(_go_on, api, call, "resume"))
 
 

@@ -37,7 +37,7 @@ def index(_api: Api, _call: Call) -> Any:
 
 
 def state(api: Api, call: Call) -> Any:
-    """Answer with how a service stands."""
+    """Answer with a service's status."""
     known = {service.name: service for service in software.services(api.cluster.release)}
     return _row(known[call.text("service")], api.cluster.nodes[call.node])
 

@@ -1,4 +1,4 @@
-"""The calls about a guest's snapshots; most refusals stand only in the task."""
+"""The calls about a guest's snapshots; most errors appear only in the task."""
 
 from functools import partial
 from typing import Any
@@ -13,7 +13,7 @@ from nanny_ops.lab.pve.state import snapshot
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
-#: Seconds that the lock is waited for which migrations and snapshots need.
+#: Seconds to wait for the lock that migrations and snapshots need.
 LOCK_PATIENCE = 10.0
 #: Seconds that a container needs to start after a rollback to a time when it ran: its file system has to be sure
 #: that nobody else has it mounted.
@@ -99,7 +99,7 @@ def _delete(api: Api, call: Call, worker: Worker) -> None:
 
 
 def rollback(api: Api, call: Call) -> Any:
-    """Begin a task that takes a guest back to a snapshot; a running one is stopped."""
+    """Begin a task that rolls a guest back to a snapshot; a running one is stopped."""
     return power.begin(api, call, "rollback", partial(_rollback, api, call))
 
 

@@ -1,4 +1,4 @@
-"""The calls about storages: how they are configured, how they stand on a node, and what is on them."""
+"""The calls about storages: their configuration, their status on a node, and their content."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -52,7 +52,7 @@ def _find(api: Api, call: Call) -> Storage:
 
 
 def status(api: Api, call: Call) -> Any:
-    """Answer with how one storage stands on a node. Raises Refusal."""
+    """Answer with the status of one storage on a node. Raises Refusal."""
     return shape.storage_status(_find(api, call), api.cluster.nodes[call.node])
 
 
@@ -83,7 +83,7 @@ def _disks(api: Api, call: Call, storage: Storage) -> Iterator[Row]:
 
 
 def _others(_api: Api, call: Call, storage: Storage) -> Iterator[Row]:
-    """Yield templates, images and backups; a backup is seen by who may back the guest up, not by every auditor."""
+    """Yield templates, images and backups; a backup is visible only to callers that may back the guest up."""
     for volume in storage.lying(call.node):
         backup = volume.content == "backup"
         if backup and not _may_use(call, storage, volume.vmid, "VM.Backup", "Datastore.AllocateSpace"):

@@ -10,7 +10,7 @@ from nanny_ops.lab.pve.endpoint.network import DOMAIN
 from nanny_ops.lab.pve.state import software
 
 PRICES = "https://www.proxmox.com/en/proxmox-virtual-environment/pricing"
-#: Device number, class, what it is: the virtual devices that every pretended node has.
+#: Device number, class, what it is: the virtual devices that every simulated node has.
 _PCI = (
     ("0x1045", "0xffff00", "Virtio memory balloon"),
     ("0x1042", "0x018000", "Virtio block device"),
@@ -85,7 +85,7 @@ def machines(api: Api, _call: Call) -> Any:
 
 
 def report(api: Api, call: Call) -> Any:
-    """Answer with what a node reports to whoever helps it, as one text."""
+    """Answer with a node's support report, as one text."""
     node = api.cluster.nodes[call.node]
     lines = ["==== general system info ====", f"# hostname\n{node.name}", "# pveversion --verbose"]
     lines += [f"{package.name}: {package.version}" for package in software.packages(api.cluster.release)]
@@ -98,7 +98,7 @@ def firewall(_api: Api, _call: Call) -> Any:
 
 
 def replications(api: Api, call: Call) -> Any:
-    """Answer with how the replications of a node's guests stand, as far as the caller may see the guests."""
+    """Answer with the replication status of a node's guests, as far as the caller may see the guests."""
     cluster = api.cluster
     rows = []
     for job in cluster.replications.values():

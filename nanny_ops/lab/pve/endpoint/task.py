@@ -67,7 +67,7 @@ def task_index(_api: Api, _call: Call) -> Any:
 
 
 def task_status(api: Api, call: Call) -> Any:
-    """Answer with how a task stands."""
+    """Answer with a task's status."""
     return _task(api, call).status()
 
 

@@ -7,7 +7,7 @@ from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import PasswordWrong
 
-#: Part of the console -> path whose privileges it goes by, and which of them it knows.
+#: Part of the console -> path whose privileges apply to it, and which of them it knows.
 PARTS = {
     "vms": ("/vms", r"VM\.|Permissions\.Modify"),
     "storage": ("/storage", r"Datastore\.|Permissions\.Modify"),

@@ -1,7 +1,7 @@
 """Make the table of calls out of published schema files: ``python -m nanny_ops.lab.pve.schema.distil 8.4=FILE ...``.
 
 Only facts are kept (paths, names, types, bounds, patterns, choices, privileges), no descriptions. Equal specifications
-of parameters stand once and are referred to by number.
+of parameters are stored once and are referred to by number.
 """
 
 import json

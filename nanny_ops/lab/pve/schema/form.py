@@ -1,4 +1,4 @@
-"""Formats of parameters: for each name a pattern, and Proxmox VE's own sentence for a value that does not match."""
+"""Formats of parameters: for each name a pattern, and Proxmox VE's own message for a value that does not match."""
 
 import re
 from collections.abc import Iterable
@@ -10,7 +10,7 @@ _IPV6 = r"[0-9A-Fa-f:]*:[0-9A-Fa-f:.]*"
 _CONFIG_ID = r"[a-zA-Z][\w-]+"
 _DNS = rf"{_LABEL}(?:\.{_LABEL})*"
 
-#: Format -> pattern of the whole value, sentence; ``{}`` in the sentence stands for the value.
+#: Format -> pattern of the whole value, sentence; ``{}`` in the sentence is replaced by the value.
 FORMS: dict[str, tuple[str, str]] = {
     "pve-vmid": (r"[1-9][0-9]{2,8}", "value does not look like a valid VM ID"),
     "pve-node": (_LABEL, "value does not look like a valid node name"),
@@ -43,7 +43,7 @@ FORMS: dict[str, tuple[str, str]] = {
 }
 #: Formats that a value matches when it is empty.
 MAY_BE_EMPTY = frozenset({"email-opt", "urlencoded"})
-#: Words of a list stand apart by these.
+#: Separators of the items of a list.
 SEPARATORS = re.compile(r"[,;\s\0]+")
 
 

@@ -79,7 +79,7 @@ def _format(known: Json, value: str, privileges: Collection[str]) -> str:
 
 
 def _property_string(form: Json, value: str, privileges: Collection[str]) -> dict[str, str]:
-    """Return what is wrong in ``key=value,key=value``, where the value of one key may stand without its name."""
+    """Return what is wrong in ``key=value,key=value``, where the value of one key may be given without its name."""
     default = next((name for name, known in form.items() if known.get("default_key")), "")
     parts: dict[str, str] = {}
     for part in filter(None, value.split(",")):
@@ -116,7 +116,7 @@ def _bounds(known: Json, value: str) -> str:
 
 
 def _python(pattern: str) -> str:
-    """Return a pattern of Perl's in Python's words: ``(?^:x)`` is a group, ``(?^i:x)`` one that ignores case."""
+    """Translate a Perl pattern to Python: ``(?^:x)`` is a group, ``(?^i:x)`` one that ignores case."""
     return re.sub(r"\(\?\^([a-z]*):", lambda found: f"(?{found[1]}:", pattern)
 
 

@@ -7,7 +7,7 @@ from nanny_ops.lab.pve.refusal import Refusal
 
 
 class Caller(Protocol):
-    """Who asks."""
+    """The caller of a request."""
 
     @property
     def user(self) -> str:

@@ -32,7 +32,7 @@ class Described:
 
 @dataclass(frozen=True)
 class Found:
-    """A call and what stands in the path's variable parts."""
+    """A call and the values of the path's variable parts."""
 
     described: Described
     parts: dict[str, str]

@@ -1,1 +1,1 @@
-"""The JSON shapes of answers: which keys stand where, 0 and 1 for booleans, no key for what is false."""
+"""The JSON shapes of answers: which keys appear where, 0 and 1 for booleans, no key for what is false."""

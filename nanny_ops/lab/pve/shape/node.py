@@ -25,7 +25,7 @@ def cluster_status(cluster: Cluster, answering: str) -> list[Row]:
 
 
 def node_row(node: Node, now: float, *, full: bool) -> Row:
-    """Return a node's line in /nodes; without ``full`` there are no figures, as for whoever may not see them."""
+    """Return a node's line in /nodes; without ``full`` there are no figures, as for a caller that may not see them."""
     state = "online" if node.online else "offline"
     row: Row = {"id": f"node/{node.name}", "type": "node", "node": node.name, "level": "", "status": state}
     row["ssl_fingerprint"] = node.fingerprint

@@ -24,7 +24,7 @@ _RUNNING = ("cpu", "diskread", "diskwrite", "mem", "netin", "netout")
 
 
 def instants(release: str, frame: str, now: float) -> list[int]:
-    """Return the instants of a time frame, in seconds of the epoch, the last one before ``now``."""
+    """Return the instants of a time frame, in seconds since the epoch, the last one before ``now``."""
     step, count = (_FRAMES_8 if release == "8.4" else _FRAMES_9)[frame]
     last = int(now) // step * step
     return [last - step * back for back in reversed(range(count))]
@@ -70,7 +70,7 @@ def of_storage(total: int, used: int, times: list[int], since: float) -> list[Ro
 
 
 def _wave(time: int) -> float:
-    """Return a factor that swings gently, so that a picture of usage is no line: two hours long, 20 % high."""
+    """Return a factor that swings gently, so that usage graphs are not flat: two hours long, 20 % high."""
     return 1 + 0.2 * math.sin(time / 7200 * math.tau)
 
 

@@ -17,7 +17,7 @@ def usage(storage: Storage, node: Node) -> tuple[int, int]:
 
 
 def storage_resource(storage: Storage, node: Node) -> Row:
-    """Return the line of a node's storage in /cluster/resources; a node that is away keeps the last figures."""
+    """Return the line of a node's storage in /cluster/resources; a node that is offline keeps the last figures."""
     total, used = usage(storage, node)
     row: Row = {"id": f"storage/{node.name}/{storage.name}", "type": "storage", "storage": storage.name}
     row |= {"node": node.name, "status": "available", "shared": int(storage.shared), "plugintype": storage.kind}
@@ -25,7 +25,7 @@ def storage_resource(storage: Storage, node: Node) -> Row:
 
 
 def storage_status(storage: Storage, node: Node) -> Row:
-    """Return how a storage stands on a node; one that is not for this node or disabled has no figures."""
+    """Return a storage's status on a node; one that is not for this node or disabled has no figures."""
     active = storage.enabled and storage.on(node.name)
     total, used = usage(storage, node) if active else (0, 0)
     return {

@@ -1,1 +1,1 @@
-"""The state of one pretended installation: what is there, what may be done to it; nothing about HTTP."""
+"""The state of one simulated installation: what is there, what may be done to it; nothing about HTTP."""

@@ -13,7 +13,7 @@ WELL_KNOWN = ("/", "/access", "/access/groups", "/nodes", "/pool", "/sdn", "/sto
 
 @dataclass
 class User:
-    """One user, ``name@realm``; ``expire`` in seconds of the epoch, 0 for never."""
+    """One user, ``name@realm``; ``expire`` in seconds since the epoch, 0 for never."""
 
     userid: str
     password: str = field(default="", repr=False)
@@ -25,7 +25,7 @@ class User:
 
     @property
     def realm(self) -> str:
-        """Return the part behind the last ``@``."""
+        """Return the part after the last ``@``."""
         return self.userid.rpartition("@")[2]
 
 
@@ -46,7 +46,7 @@ class Token:
 
     @property
     def name(self) -> str:
-        """Return the part behind the exclamation mark."""
+        """Return the part after the exclamation mark."""
         return self.token_id.partition("!")[2]
 
 
@@ -63,7 +63,7 @@ class Grant:
 
 @dataclass
 class Access:
-    """All of it; custom roles stand beside the built-in ones."""
+    """All access data; custom roles exist beside the built-in ones."""
 
     release: str
     users: dict[str, User] = field(default_factory=lambda: {ROOT: User(ROOT)})
@@ -173,6 +173,6 @@ class Caller:
         return not self.privileges(path).isdisjoint(privileges)
 
     def need(self, path: str, *privileges: str) -> None:
-        """Raise Refusal with Proxmox VE's sentence unless it holds one of the privileges at a path."""
+        """Raise Refusal with Proxmox VE's message unless it holds one of the privileges at a path."""
         if not self.may_any(path, privileges):
             raise refused(f"{path}, {'|'.join(privileges)}")

@@ -22,7 +22,7 @@ class HaResource:
 
     @property
     def managed(self) -> bool:
-        """Return whether the manager cares for it; one that it is to ignore is started and stopped directly."""
+        """Return whether the manager manages it; one that it is to ignore is started and stopped directly."""
         return self.wanted != "ignored"
 
     @property

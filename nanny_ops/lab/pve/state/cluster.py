@@ -1,4 +1,4 @@
-"""The state of one pretended cluster: its nodes and guests, quorum, and what changes them."""
+"""The state of one simulated cluster: its nodes and guests, quorum, and what changes them."""
 
 import threading
 from collections.abc import Callable
@@ -92,7 +92,7 @@ class Cluster:
             return [g for g in self.guests.values() if node in (None, g.node) and kind in (None, g.kind)]
 
     def find(self, node: str, kind: Kind, vmid: int) -> Guest:
-        """Return the guest of that kind on that node. Raises Refusal with Proxmox VE's sentence."""
+        """Return the guest of that kind on that node. Raises Refusal with Proxmox VE's message."""
         with self._lock:
             guest = self.guests.get(vmid)
         if guest is None or guest.node != node or guest.kind != kind:
@@ -127,7 +127,7 @@ class Cluster:
             self.records.write(guest)
 
     def migrate(self, vmid: int, node: str) -> None:
-        """Let a guest live on another node from now on; it goes on running."""
+        """Move a guest to another node; it keeps running."""
         with self._lock:
             guest = self.guests[vmid]
             self.records.remove(guest)

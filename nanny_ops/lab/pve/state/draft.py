@@ -1,4 +1,4 @@
-"""Guests drawn up from a few words, with the settings that Proxmox VE's own forms would give them."""
+"""Guests built from a few values, with the settings that Proxmox VE's own forms would give them."""
 
 from nanny_ops.lab.pve.state.guest import Conf, Guest, Kind, sorted_tags
 

@@ -1,4 +1,4 @@
-"""Guests, who runs them, and who keeps their configuration files."""
+"""Guests, and the interfaces that run them and store their configuration files."""
 
 import re
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ Kind = Literal["lxc", "qemu"]
 Conf = dict[str, Any]
 #: Kind -> directory of its configuration files below ``nodes/NAME``.
 CONF_DIRECTORY: dict[str, str] = {"lxc": "lxc", "qemu": "qemu-server"}
-#: Kind -> the word that Proxmox VE's sentences use.
+#: Kind -> the word that Proxmox VE's messages use.
 WORD: dict[str, str] = {"lxc": "CT", "qemu": "VM"}
 #: What separates tags; they are kept sorted, with semicolons between them.
 _TAGS = re.compile(r"[;,\s]+")
@@ -23,7 +23,7 @@ _TAGS = re.compile(r"[;,\s]+")
 class Habits:
     """Behaviour of a simulated guest beyond its configuration."""
 
-    #: It ends when asked to.
+    #: It shuts down when asked to.
     heeds_shutdown: bool = True
     #: Seconds that it then takes, as a database may; one that is not waited for ends by itself later.
     shutdown_seconds: float = 0.0
@@ -31,7 +31,7 @@ class Habits:
     agent_answers: bool = True
     #: Seconds after its start before which the guest agent has not come up.
     agent_after: float = 0.0
-    #: QEMU can write its running state down.
+    #: QEMU can save its running state.
     saves_state: bool = True
     #: Bytes that its file system holds and can hold; None: a container's is as large as its volume, a quarter full.
     filesystem: tuple[int, int] | None = None
@@ -45,24 +45,24 @@ class Habits:
 
 @dataclass
 class Guest:
-    """One container or virtual machine: its configuration, its snapshots, and what waits for its next start."""
+    """One container or virtual machine: its configuration, its snapshots, and its pending settings."""
 
     vmid: int
     kind: Kind
     node: str
     conf: Conf = field(default_factory=dict)
-    #: Name -> the configuration as it was, with ``snaptime`` in seconds of the epoch.
+    #: Name -> the configuration as it was, with ``snaptime`` in seconds since the epoch.
     snapshots: dict[str, Conf] = field(default_factory=dict)
     #: Setting -> its value from the next start on; None: it will be gone.
     pending: Conf = field(default_factory=dict)
     habits: Habits = field(default_factory=Habits)
     #: True for a container that LXC runs on this host.
     real: bool = False
-    #: The processors of a machine stand still, though it runs.
+    #: A virtual machine is paused: it runs, but its processors are stopped.
     paused: bool = False
-    #: Until when (seconds of the epoch) the lock is held that migrations and snapshots need.
+    #: Until when (seconds since the epoch) the lock is held that migrations and snapshots need.
     busy_until: float = 0.0
-    #: Since when (seconds of the epoch) it exists.
+    #: Since when (seconds since the epoch) it exists.
     born: float = 0.0
 
     @property
@@ -135,7 +135,7 @@ class Guest:
         return kept | {key: value for key, value in self.pending.items() if value is not None}
 
     def apply_pending(self) -> None:
-        """Let what waited hold from now on."""
+        """Apply the pending settings."""
         self.conf = self.effective()
         self.pending.clear()
 
@@ -147,7 +147,7 @@ def sorted_tags(text: str) -> str:
 
 @dataclass(frozen=True)
 class Reading:
-    """What a guest does now: ``uptime`` in seconds, ``memory`` in bytes."""
+    """The current state of a guest: ``uptime`` in seconds, ``memory`` in bytes."""
 
     running: bool = False
     pid: int = 0
@@ -156,13 +156,13 @@ class Reading:
 
 
 class Power(Protocol):
-    """Who runs the guests."""
+    """The backend that runs guests."""
 
     def read(self, guest: Guest) -> Reading:
-        """Return what a guest does now."""
+        """Return a guest's current state."""
 
     def create(self, guest: Guest) -> None:
-        """Make what stands behind a new guest. Raises MachineError."""
+        """Make the backend of a new guest. Raises MachineError."""
 
     def start(self, guest: Guest) -> None:
         """Start it. Raises MachineError."""
@@ -177,23 +177,23 @@ class Power(Protocol):
         """Remove it with its disk."""
 
     def freeze(self, guest: Guest) -> bool:
-        """Hold everything in it still; return whether that was possible."""
+        """Freeze it; return whether that was possible."""
 
     def thaw(self, guest: Guest) -> None:
-        """Let it go on."""
+        """Thaw it."""
 
     def keep(self, guest: Guest, name: str) -> None:
         """Keep a copy of its disk under a snapshot's name. Raises MachineError."""
 
     def bring_back(self, guest: Guest, name: str) -> None:
-        """Let the disk of a guest that does not run be what was kept. Raises MachineError."""
+        """Restore the saved disk of a stopped guest. Raises MachineError."""
 
     def drop(self, guest: Guest, name: str) -> None:
-        """Forget what was kept under a name."""
+        """Delete the disk that was saved under a name."""
 
 
 class Records(Protocol):
-    """Who keeps the configuration files."""
+    """The store of configuration files."""
 
     def write(self, guest: Guest) -> None:
         """Write a guest's file."""
@@ -204,13 +204,13 @@ class Records(Protocol):
 
 @dataclass
 class Figures:
-    """A power that only pretends, for virtual machines and for tests; ``clock`` gives seconds of the epoch."""
+    """A backend that only records states, for virtual machines and for tests; ``clock`` gives seconds of the epoch."""
 
     clock: Clock
     since: dict[int, float] = field(default_factory=dict)
 
     def read(self, guest: Guest) -> Reading:
-        """Return what was noted."""
+        """Return the recorded state."""
         since = self.since.get(guest.vmid)
         if since is None:
             return Reading()
@@ -229,7 +229,7 @@ class Figures:
         self.since.pop(guest.vmid, None)
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
-        """Stop it if it heeds that, whatever the ``timeout``."""
+        """Stop it if it reacts to a shutdown, whatever the ``timeout``."""
         if guest.habits.heeds_shutdown:
             self.stop(guest)
         return guest.habits.heeds_shutdown and timeout >= 0
@@ -239,7 +239,7 @@ class Figures:
         self.stop(guest)
 
     def freeze(self, guest: Guest) -> bool:
-        """Return whether it runs: there is nothing to hold still."""
+        """Return whether it runs: there is nothing to freeze."""
         return guest.vmid in self.since
 
     def thaw(self, guest: Guest) -> None:

@@ -12,9 +12,9 @@ from typing import Any, Protocol
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import Guest
 
-#: Bytes of a program's output that the agent takes; one that says more hangs for ever.
+#: Maximum bytes of a program's output; one that prints more hangs forever.
 OUTPUT_CAP = 16 << 20
-#: Results that nobody has read and that are kept.
+#: Maximum number of unread results that are kept.
 KEPT = 100
 
 
@@ -96,7 +96,7 @@ class Programs:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def start(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> int:
-        """Start a program and return its number. Raises Refusal where there is none of this name.
+        """Start a program and return its PID. Raises Refusal where there is none of this name.
 
         The real daemon's worker dies of the quotation marks in the agent's complaint: an empty answer after 5 s.
         """
@@ -120,7 +120,7 @@ class Programs:
         return pid
 
     def result(self, guest: Guest, pid: int) -> dict[str, Any]:
-        """Return how a program stands; once it has ended this can be asked only once. Raises Refusal."""
+        """Return a program's status; once it has ended this can be asked only once. Raises Refusal."""
         with self._lock:
             if (guest.vmid, pid) not in self._ends:
                 raise Refusal(500, "Agent error: Invalid parameter 'pid'")

@@ -42,7 +42,7 @@ class ZfsPool:
 
 @dataclass
 class Node:
-    """One node; ``memory`` and ``disk`` in bytes, ``booted`` in seconds of the epoch."""
+    """One node; ``memory`` and ``disk`` in bytes, ``booted`` in seconds since the epoch."""
 
     name: str
     nodeid: int
@@ -60,13 +60,13 @@ class Node:
     fingerprint: str = ""
     disks: tuple[Disk, ...] = (Disk(),)
     zfs: tuple[ZfsPool, ...] = ()
-    #: What it waits for; None: what a node of its release usually does.
+    #: Its pending updates; None means the usual ones of its release.
     updates: tuple[Update, ...] | None = None
     subscription: str = "notfound"
     timezone: str = "Etc/UTC"
     #: Daemons that do not run, such as ``pvedaemon`` and ``pveproxy``.
     stopped: set[str] = field(default_factory=set)
-    #: Packets to it vanish: who asks it waits until the time is out.
+    #: Packets to it are dropped, so requests time out.
     dropped: bool = False
 
     def trouble(self) -> tuple[str, float]:

@@ -31,7 +31,7 @@ def limit(keep: Keep) -> int:
 
 
 def outdated(keep: Keep, backups: Sequence[Volume]) -> list[Volume]:
-    """Return what is removed of one guest's backups; protected ones never are."""
+    """Return which of one guest's backups are removed; protected ones never are."""
     ours = sorted(
         (backup for backup in backups if not backup.protected), key=lambda backup: backup.created, reverse=True
     )

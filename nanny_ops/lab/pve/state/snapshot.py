@@ -1,4 +1,4 @@
-"""Snapshots of guests: which disks allow them, how they are taken, deleted and gone back to."""
+"""Snapshots of guests: which disks allow them, how they are taken, deleted and rolled back."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -8,7 +8,7 @@ from nanny_ops.lab.pve.state.guest import WORD, Conf, Guest
 from nanny_ops.lab.pve.state.storage import NEWEST_ONLY, Storage
 from nanny_ops.lab.pve.state.volume import Volume, volumes_of
 
-#: Names that mean something else.
+#: Reserved names.
 RESERVED = {"lxc": ("current", "vzdump"), "qemu": ("current", "pending")}
 #: Settings of the guest itself, which no snapshot holds.
 _NOT_KEPT = frozenset({"lock", "parent", "template", "protection"})
@@ -31,7 +31,7 @@ def _able(guest: Guest, volume: Volume, storages: Mapping[str, Storage]) -> bool
 
 
 def check_name(guest_kind: str, name: str) -> None:
-    """Raise Refusal for a name that means something else."""
+    """Raise Refusal for a reserved name."""
     if name in RESERVED[guest_kind]:
         raise Refusal(500, f"unable to use snapshot name '{name}' (reserved name)")
 
@@ -83,7 +83,7 @@ def take(guest: Guest, name: str, description: str, now: float) -> None:
 
 
 def delete(guest: Guest, name: str) -> None:
-    """Forget a snapshot; what came after it comes after what it came after."""
+    """Delete a snapshot; its children get its parent."""
     gone = guest.snapshots.pop(name)
     for conf in (guest.conf, *guest.snapshots.values()):
         if conf.get("parent") == name:
@@ -92,7 +92,7 @@ def delete(guest: Guest, name: str) -> None:
 
 
 def go_back(guest: Guest, name: str) -> None:
-    """Let the configuration be again what it was."""
+    """Restore the configuration of a snapshot."""
     old = guest.snapshots[name]
     stays = {key: value for key, value in guest.conf.items() if key in _NOT_KEPT and key != "parent"}
     stays |= {"description": guest.conf["description"]} if "description" in guest.conf else {}
@@ -102,7 +102,7 @@ def go_back(guest: Guest, name: str) -> None:
 
 
 def rows(guest: Guest, digest: str, *, running: bool) -> list[dict[str, Any]]:
-    """Return the snapshots as the API lists them; ``current`` is none, and stands in every list."""
+    """Return the snapshots as the API lists them; the pseudo-snapshot ``current`` is in every list."""
     found = [_row(guest, name, conf) for name, conf in guest.snapshots.items()]
     current: dict[str, Any] = {"name": "current", "description": "You are here!"}
     current |= {"digest": digest, "running": int(running)}

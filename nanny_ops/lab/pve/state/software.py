@@ -34,7 +34,7 @@ class Update:
 
 @dataclass(frozen=True)
 class Service:
-    """One unit of systemd, by the words that systemd uses."""
+    """One unit of systemd, in systemd's terms."""
 
     name: str
     description: str
@@ -56,7 +56,7 @@ def packages(release: str) -> list[Package]:
 
 
 def updates(release: str) -> tuple[Update, ...]:
-    """Return the updates that a node of a release usually waits for."""
+    """Return the usual pending updates of a node of a release."""
     return tuple(Update(*row) for row in _data()[release]["updates"])
 
 

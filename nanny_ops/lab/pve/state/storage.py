@@ -12,7 +12,7 @@ NEWEST_ONLY = frozenset({"zfspool", "zfs"})
 
 @dataclass(frozen=True)
 class Volume:
-    """One thing on a storage; ``size`` in bytes, ``created`` in seconds of the epoch."""
+    """One thing on a storage; ``size`` in bytes, ``created`` in seconds since the epoch."""
 
     volid: str
     content: str
@@ -39,7 +39,7 @@ class Storage:
     options: dict[str, str] = field(default_factory=dict)
     #: Node -> total and used bytes where they differ from the node's own disk.
     usage: dict[str, tuple[int, int]] = field(default_factory=dict)
-    #: Node -> what lies there; of a shared storage all lies under the empty name.
+    #: Node -> its volumes; those of a shared storage are under the empty name.
     volumes: dict[str, list[Volume]] = field(default_factory=dict)
 
     def on(self, node: str) -> bool:

@@ -1,4 +1,4 @@
-"""Tasks: work that goes on behind a UPID, what it says meanwhile, and what it came to."""
+"""Tasks: background work with a UPID, its log and its result."""
 
 import itertools
 import re
@@ -15,9 +15,9 @@ from nanny_ops.lab.pve.refusal import Refusal, wrong_parameters
 KEPT = 1000
 #: Tasks of one node that /cluster/tasks lists.
 KEPT_BY_CLUSTER = 25
-#: Lines of one log; a task that says more is a mistake of the lab.
+#: Maximum lines of one log; more is a bug in the lab.
 LINES = 2000
-#: Threads that conduct tasks; one more waits until another ends.
+#: Threads that run tasks; one more waits until another ends.
 THREADS = 8
 _UPID = re.compile(
     r"UPID:([^:\s]+):([0-9A-F]{8}):([0-9A-F]{8,9}):([0-9A-F]{8}):([^:\s]+):([^:\s]*):([^:\s]+):", re.IGNORECASE
@@ -28,7 +28,7 @@ class Clock(Protocol):
     """Returns the time."""
 
     def __call__(self) -> float:
-        """Return seconds of the epoch."""
+        """Return seconds since the epoch."""
 
 
 class Interrupted(Exception):
@@ -36,14 +36,14 @@ class Interrupted(Exception):
 
 
 class Pace(Protocol):
-    """How long the lab's pretended work takes."""
+    """How long the lab's simulated work takes."""
 
     @property
     def factor(self) -> float:
-        """Return which part of its real time it takes by the installation's clock."""
+        """Return the fraction of its real time that it takes by the installation's clock."""
 
     def wait(self, seconds: float, interrupted: threading.Event) -> None:
-        """Let ``seconds`` of the pretended work pass, or fewer when ``interrupted``."""
+        """Let ``seconds`` of the simulated work pass, or fewer when ``interrupted``."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class Lifelike:
 
 @dataclass(frozen=True)
 class Hurried:
-    """Work takes no time; what takes time by the clock alone takes its whole time, and the clock is the test's."""
+    """Work takes no time, except work that the clock alone times; that takes its full time on the test's clock."""
 
     factor: float = 1.0
 
@@ -114,7 +114,7 @@ class Task:
         return self._named() | self._owned() | {"pid": self.pid, "pstart": self.pstart} | ended
 
     def active_row(self) -> dict[str, Any]:
-        """Return its line in a node's list of running tasks, where the owner is not taken apart."""
+        """Return its line in a node's list of running tasks, where the owner is not split."""
         running = {"user": self.owner, "saved": "0", "status": "RUNNING"}
         return self._named() | {"pid": self.pid, "pstart": self.pstart} | running
 
@@ -166,7 +166,7 @@ class Worker:
         self.say(f"WARN: {line}")
 
     def take(self, seconds: float) -> None:
-        """Let pretended work take time. Raises Interrupted when somebody aborts the task."""
+        """Let simulated work take time. Raises Interrupted when somebody aborts the task."""
         self.pace.wait(seconds, self.task.interrupted)
         if self.task.interrupted.is_set():
             raise Interrupted
@@ -229,7 +229,7 @@ class Tasks:
         return 900 + sum(node.encode()) % 100
 
     def close(self) -> None:
-        """Abort what runs and take no more."""
+        """Abort running tasks and accept no more."""
         for task in list(self._all.values()):
             task.interrupted.set()
         if self._pool is not None:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-#: Settings that name a disk, in the order in which the first counts as the one to start from.
+#: Settings that name a disk, in order; the first one counts as the boot disk.
 _DISK = re.compile(r"rootfs|mp\d+|(?:scsi|virtio|sata|ide)\d+|efidisk0|tpmstate0")
 _SIZE = re.compile(r"(\d+(?:\.\d+)?)([KMGT]?)")
 _UNIT = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
@@ -43,7 +43,7 @@ def volumes_of(conf: Mapping[str, Any]) -> list[Volume]:
 
 
 def split(text: str) -> tuple[str, dict[str, str]]:
-    """Return the volume's id and the options behind it."""
+    """Return the volume's id and the options after it."""
     head, *rest = text.split(",")
     pairs = (part.partition("=") for part in rest)
     return head, {name: value for name, _, value in pairs}
