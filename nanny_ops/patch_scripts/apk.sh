@@ -48,12 +48,12 @@ half_done() {
         tr '\n' ' ' | sed 's/ $//; s/^./half-installed packages: &/'
 }
 broken=$(half_done)
-mend() { # if only a script fails again, its files are installed and it blocks no other upgrade
+fix_broken() { # if only a script fails again, its files are installed and it blocks no other upgrade
     apk --no-progress fix && return
     ! awk -F : '$1 == "f" && $2 ~ /[fx]/ { print }' "$records/installed" | grep -q .
 }
 if [ -n "$broken" ]; then
-    cut_short "$broken" mend
+    cut_short "$broken" fix_broken
     failed_scripts "$work/repair" >"$work/scripts"
     if [ -s "$work/scripts" ]; then note interrupted what "$(half_done)" repaired: false; fi
 fi
@@ -90,7 +90,7 @@ awk -v OFS='\t' "$awk_cause"'/:SSL routines:/ { ssl = $0; sub(/.*:SSL routines:[
     }' "$said.errors" "$said" >"$work/missed"
 if [ "$code" -ne 0 ] || [ -s "$work/missed" ]; then
     [ -s "$work/missed" ] || fail 100 "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."
-    tell_missed "$work/missed"
+    report_missed "$work/missed"
     if grep -h -E '(; |^OK: )0 distinct packages' "$said" "$said.errors" | grep -q . || none_answers; then
         fail 100 "no repository could be refreshed: $incomplete."
     fi

@@ -100,11 +100,11 @@ if [ -n "$product" ] && ! $dist_upgrade; then
     dist_upgrade=true
 fi
 
-look_for_damage
+check_damage
 read_indexes
-mend
+finish_repair
 
-has_security=$(security_told)
+has_security=$(security_known)
 if $security_only && ! $has_security; then
     partly="${partly:+$partly; }no security repository is configured, so security updates cannot be identified"
 fi
@@ -118,14 +118,14 @@ while plan; do
     round=$((round + 1))
 done
 
-tell_left
+report_left
 readable <"$work/plan"
 [ -s "$work/plan" ] || echo "Nothing to upgrade."
 unpacked >"$work/unpacked"
 check_room "$work/plan"
 ! $dry_run || finish "$work/plan"
 if [ ! -s "$work/plan" ]; then
-    tell_changes # a repair may have made some
+    report_changes # a repair may have made some
     finish "$work/changed"
 fi
 
@@ -141,19 +141,19 @@ lost=$(comm -23 "$work/auto-before" "$work/auto-after" | sed "s/:$native\$//" | 
 # shellcheck disable=SC2086 # names hold no blanks
 [ -z "$lost" ] || apt-mark auto $lost >/dev/null
 
-tell_changes
+report_changes
 if [ "$code" -ne 0 ] && locked "$work/errors" && [ ! -s "$work/changed" ] && [ -z "$stopped" ]; then
     give_up "$work/errors"
 fi
 half=$(half_done "$work/known" | head -n 20 | join ', ')
 [ -z "$half" ] || note interrupted what "$half" repaired: false
-tell_missing
+report_missing
 if [ "$code" -ne 0 ] && [ -z "$stopped$half$missed" ]; then # a hook of apt has failed after all was done
     partly="${partly:+$partly; }all planned packages are installed, but apt-get failed afterwards$trouble"
     code=0 trouble=''
 fi
 if [ -n "$stopped$trouble" ] || [ "$code" -ne 0 ]; then
-    tell_restarts
+    report_restarts
     [ "$code" -ne 0 ] || code=100 # the rest went well
     echo "$self: apt-get ended with exit code $code${trouble:-$(describe_cause "$work/errors")}." >&2
     changes <"$work/changed"

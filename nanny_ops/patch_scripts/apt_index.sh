@@ -139,9 +139,9 @@ read_indexes() {
             fail 100 "the package indexes could not be refreshed$(describe_cause "$work/update")."
         return
     fi
-    go_on_without
+    continue_without
 }
-go_on_without() { # the repositories in $work/dead
+continue_without() { # the repositories in $work/dead
     if ! $dry_run; then
         put_back
         link_indexes "$lists" "$work/lists"

@@ -99,7 +99,7 @@ another_plan() { # no new removals: a barred version may be what would have prev
 }
 
 # The actual changes according to dpkg, with their repositories from the simulation.
-tell_changes() {
+report_changes() {
     known >"$work/known"
     installed "$work/known" >"$work/after"
     awk -F '\t' 'FILENAME == ARGV[1] { rest[$1] = $4 "\t" $5 "\t" $6; next }
@@ -110,7 +110,7 @@ tell_changes() {
     beside | comm -13 "$work/beside-before" - | sed "s|^[^ ]* *$root||" | notes conffile path
 }
 # Planned changes that were not made: barred versions with the reason, the others in "missed".
-tell_missing() {
+report_missing() {
     awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 "\t" ($4 == "" ? "not_fetched" : $4) }
     ' "$work/before" "$work/barred" | notes left name old_version version why
     unfetched=$(awk -F '\t' '$4 == "" { print $1 " " $2 " (" $3 ")" }' "$work/barred" | head -n 10 | join ', ')

@@ -40,7 +40,7 @@ awk_security='function security(from) {
     return classified == "true" && from ~ /(^|, )(Debian|Ubuntu|Devuan|Raspbian)( Backports)?:/ ? "false" : ""
 }
 '
-security_told() {
+security_known() {
     if [ -n "$(find "$lists" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then
         echo true
     else

@@ -16,7 +16,7 @@ phased() {
 }
 
 # Print notes for packages that are upgradable under the administrator's preferences but not in the plan.
-tell_left() {
+report_left() {
     command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase" 2>/dev/null </dev/null | awk -v native="$native" '
         match($0, / \[upgradable from: [^]]*\]$/) {
             old = substr($0, RSTART + 19, RLENGTH - 20); name = $1; sub(/\/.*/, "", name)
@@ -63,7 +63,7 @@ next_kernel() {
     find "$root/boot" -maxdepth 1 -name 'vmlinuz-[0-9]*' 2>/dev/null | sed 's/.*vmlinuz-//' | grep -v -E '\.(old|bak|dpkg-[a-z]+)$' | sort -V | tail -n 1
 }
 # What needs a restart. If other processes' memory maps cannot be read, "no" would be a guess.
-tell_restarts() {
+report_restarts() {
     : >"$work/why"
     required=false
     [ -r "$root/proc/1/maps" ] && head -c 1 "$root/proc/1/maps" >/dev/null 2>&1 || required=null
@@ -95,7 +95,7 @@ tell_restarts() {
 
 # The end of a run in which apt-get did not fail: the last notes, the list, and the exit code.
 finish() { # file with the list
-    tell_restarts
+    report_restarts
     if [ -n "$quarantine" ]; then
         note ended how quarantined
         echo "$self: $quarantine" >&2

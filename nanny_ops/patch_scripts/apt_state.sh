@@ -65,7 +65,7 @@ reinstall() {
 
 # Repair unmet dependencies as apt-get --fix-broken install does, which may remove packages. The repair is reported
 # first, and in a dry run it is part of the plan.
-mend_dependencies() { # unmet dependencies; on failure sets "broken" to the message, and "planned" to false if unsolvable
+repair_dependencies() { # unmet dependencies; on failure sets "broken" to the message, and "planned" to false if unsolvable
     if ! apt -s --fix-broken install >"$work/simulation" 2>"$work/errors"; then
         planned=false broken="$1. 'apt-get --fix-broken install' finds no solution$(describe_cause "$work/simulation" "$work/errors")."
         return 1
@@ -93,7 +93,7 @@ mend_dependencies() { # unmet dependencies; on failure sets "broken" to the mess
 
 # Check for earlier damage, and repair dpkg's state if the order has --repair. Otherwise exit, since apt-get would
 # upgrade nothing; a dry run continues, and "finish_repair" reports it.
-look_for_damage() {
+check_damage() {
     damage=$(interrupted)
     [ -n "$damage" ] || return 0
     if [ -n "$(holder "$database/lock")" ]; then
@@ -110,20 +110,20 @@ look_for_damage() {
 }
 
 # The rest of the repair, which needs the indexes.
-mend() {
+finish_repair() {
     $dry_run || [ -z "$damage" ] || reinstall
     lacking=$(unmet)
     [ -n "$damage$lacking" ] || return 0
-    mended=true planned=true
-    if [ -n "$lacking" ] && ! mend_dependencies "$lacking"; then mended=false sentence="Dependencies are not met: $broken"; fi
+    repaired=true planned=true
+    if [ -n "$lacking" ] && ! repair_dependencies "$lacking"; then repaired=false sentence="Dependencies are not met: $broken"; fi
     left=$(interrupted)
     if $dry_run; then
-        mended=false
-    elif $mended && [ -n "$left" ]; then
-        mended=false sentence="dpkg was interrupted, and the repair failed: $left$(describe_cause "$work/settled" "$work/errors"). See 'dpkg --audit'."
+        repaired=false
+    elif $repaired && [ -n "$left" ]; then
+        repaired=false sentence="dpkg was interrupted, and the repair failed: $left$(describe_cause "$work/settled" "$work/errors"). See 'dpkg --audit'."
     fi
-    note interrupted what "$damage${damage:+${lacking:+; }}$lacking" repaired: "$mended"
-    if $mended; then return; fi
+    note interrupted what "$damage${damage:+${lacking:+; }}$lacking" repaired: "$repaired"
+    if $repaired; then return; fi
     echo "$sentence"
     if ! $dry_run || ! $planned; then fail 6 "$sentence"; fi
     $repair || quarantine=$sentence refused=6

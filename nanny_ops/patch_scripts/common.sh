@@ -149,7 +149,7 @@ $found" ;;
         shift
     done
     began=$(date +%s)
-    tell_system
+    report_system
 }
 
 release() { # key of os-release
@@ -172,7 +172,7 @@ serves() { # values of os-release's ID and ID_LIKE, of which one must match
 }
 
 # Report the system from os-release, from which the control plane knows the end of support.
-tell_system() {
+report_system() {
     [ -z "$(release ID)" ] ||
         note system id "$(release ID)" version "$(release VERSION_ID)" name "$(release PRETTY_NAME)" support_end "$(release SUPPORT_END)"
 }

@@ -110,7 +110,7 @@ print_list() { # a list, one readable line each
     awk -F '\t' '{ print ($2 == "" ? "new " : ($3 == "" ? "remove " : "upgrade ")) $1 " " $2 ($2 != "" && $3 != "" ? " -> " : "") $3 ($4 != "" ? " (" $4 ")" : "") }' "$1"
 }
 
-tell_left() { # list of name, old version, new version, why
+report_left() { # list of name, old version, new version, why
     notes left name old_version version why <"$1"
 }
 
@@ -207,7 +207,7 @@ beside() {
         -o -name '*.pacsave' -o -name '*.apk-new' \) 2>/dev/null | sort
 }
 
-tell_beside() { # files with the manager's output
+report_conffiles() { # files with the manager's output
     {
         beside | comm -13 "$work/beside-before" -
         sed -n 's/.* \(saved\|created\|installed\) as \(\/[^ ]*\.\(rpmnew\|rpmsave\|rpmorig\|pacnew\|pacsave\)\).*/\2/p' "$@" 2>/dev/null
@@ -225,7 +225,7 @@ missed() { # repository that could not be refreshed, why
     note not_refreshed repository "$1"
     incomplete="$incomplete${incomplete:+, }$1${2:+ ($2)}"
 }
-tell_missed() { # file of both, separated by tabs
+report_missed() { # file of both, separated by tabs
     [ ! -s "$1" ] || more=$(circumstances | awk '{ printf "; %s", $0 }')
     while IFS="$tab" read -r repository why; do missed "$repository" "$why$more"; done <"$1"
 }
@@ -257,7 +257,7 @@ carry_out() { # arguments for perform
         remains=$(half_done)
         [ -z "$remains" ] || note interrupted what "$remains" repaired: false
     fi
-    tell_left "$work/left"
+    report_left "$work/left"
     tool_says=null
     : >"$work/reasons"
     mv "$said" "$work/performed" 2>/dev/null
@@ -304,5 +304,5 @@ compare() {
     cat "$work/undone" >>"$work/left"
     undone=$(awk -F '\t' -v ORS=' ' '$4 == "not_upgradable" { print $1 }' "$work/undone")
     [ -z "$undone" ] || also "not upgraded as planned: ${undone% }"
-    tell_beside "$said" "$said.errors"
+    report_conffiles "$said" "$said.errors"
 }

@@ -83,7 +83,7 @@ exclusions=$wanted
 grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
     sub(/^(0|\(none\)):/, "", version)
     print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5 }' | sort -u >"$work/offered"
-tell_missed "$work/missed-why"
+report_missed "$work/missed-why"
 if [ -n "$incomplete" ]; then
     dnf_ -q repolist --enabled # a heading, and a line for each
     if [ "$(($(grep -c '^[^ ]' "$said") - 1))" -le "$(wc -l <"$work/missed")" ]; then
@@ -133,7 +133,7 @@ table_5() { # dnf5's table: one row a line, the size (as installed) has two word
         { print section, $1, $2, $3, $4 }' "$1"
 }
 
-look_around
+read_installed
 awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 }
 ' "$work/now" "$work/offered" >"$work/available"
 

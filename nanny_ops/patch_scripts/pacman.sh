@@ -118,7 +118,7 @@ if ! fetch; then
     while read -r repository; do rm -f "$work/db/sync/$repository.db"; done <"$work/missed"
     leave_out "$work/missed"
 fi
-tell_missed "$work/missed-why"
+report_missed "$work/missed-why"
 
 installed() {
     pacman -Q >"$work/listed" 2>"$work/list-errors" || return 1

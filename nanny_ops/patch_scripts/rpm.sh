@@ -122,7 +122,7 @@ planned() { # file
     } | flagged | sort -u >"$1"
 }
 
-look_around() { # list the installed packages, and those that allow several versions
+read_installed() { # list the installed packages, and those that allow several versions
     installed >"$work/now" || fail 100 "rpm cannot list the installed packages: $(head -n 1 "$work/rpm-errors")."
     rpm -q --whatprovides 'installonlypkg(kernel)' 'installonlypkg(kernel-module)' --qf '%{NAME}\n' 2>/dev/null |
         grep -v ' ' | sort -u >"$work/installonly"

@@ -77,12 +77,12 @@ while read -r repository; do # a URL does not name its repository: it comes befo
         { after = 0; text = text $0 "\n" }' "$said.errors" "$said" | cause)
     printf '%s\t%s\n' "$repository" "$why"
 done <"$work/missed" >"$work/missed-why"
-tell_missed "$work/missed-why"
+report_missed "$work/missed-why"
 if [ -n "$incomplete" ] && [ "$(yum_ -q repolist enabled; grep -c '^[^ ]' "$said")" -le "$(($(wc -l <"$work/missed") + 1))" ]; then
     fail 100 "no repository could be refreshed: $incomplete."
 fi
 
-look_around
+read_installed
 # Only foreign architectures are added to a package's name, not the native one or noarch.
 awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
     { for (i = 1; i <= NF; i++) { word[++n] = $i

@@ -77,7 +77,7 @@ informed() {
             done >"$work/skipped-now"
             cat "$work/skipped-now" >>"$work/missed"
             why_missed <"$work/skipped-now" >"$work/skipped-why"
-            tell_missed "$work/skipped-why" ;;
+            report_missed "$work/skipped-why" ;;
         107) [ -n "$(failed_scripts "$said" "$said.errors")" ] || printf 'a package\t%%post script\tzypper does not report which\n' >>"$work/scripts" ;;
     esac
     case $1 in 100 | 101 | 102 | 103 | 106 | 107) return 0 ;; *) return "$1" ;; esac
@@ -120,7 +120,7 @@ zypper_ refresh
 code=$?
 refresh_said >"$work/missed"
 why_missed <"$work/missed" >"$work/missed-why"
-tell_missed "$work/missed-why"
+report_missed "$work/missed-why"
 if [ "$code" -ne 0 ]; then
     if grep -q -E 'Could not refresh the repositories|All services have been refreshed|No repositories' "$said" "$said.errors" || [ ! -s "$work/missed" ]; then
         fail 100 "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
