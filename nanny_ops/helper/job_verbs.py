@@ -1,6 +1,7 @@
 """Start, watch, stop and delete jobs for the daemon: each is checked against the policy and started once."""
 
 import logging
+import os
 import threading
 import zlib
 from collections.abc import Callable
@@ -9,7 +10,6 @@ from pathlib import Path
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed, VerbRefused
 from nanny_ops.helper.authorizer import Authorizer, check_id
 from nanny_ops.helper.completed_jobs import CompletedJobs
-from nanny_ops.helper.output_access import share
 from nanny_ops.machine.earlier_jobs import adopt
 from nanny_ops.machine.job import get_state
 from nanny_ops.machine.perform_job import perform_job
@@ -21,6 +21,8 @@ MOST_JOBS = 256
 #: Number of striped locks: verbs of one job are serialized and rarely wait for another job's.
 LOCKS = 64
 _OVER = frozenset({JobPhase.DONE, JobPhase.LOST})
+#: Modes that let the daemon read a job's two outputs, by name, and nothing else.
+_FOLDER_MODE, _OUTPUT_MODE = 0o710, 0o640
 
 
 class JobVerbs:
@@ -83,3 +85,22 @@ class JobVerbs:
         if state.phase is not JobPhase.ABSENT:
             share(self._jobs_dir, state.job_id, self._gid)
         return state
+
+
+def share(jobs_dir: Path, job_id: str, gid: int) -> None:
+    """Let a group read a job's outputs, even after an interrupted start. Raises OSError."""
+    folder = jobs_dir / job_id
+    for path in (jobs_dir, folder):
+        _open_to(path, _FOLDER_MODE, gid)
+    for name in ("stdout", "stderr"):
+        _open_to(folder / name, _OUTPUT_MODE, gid)
+
+
+def _open_to(path: Path, mode: int, gid: int) -> None:
+    try:
+        found = path.lstat()
+        if (found.st_gid, found.st_mode & 0o7777) != (gid, mode):
+            os.chown(path, -1, gid, follow_symlinks=False)
+            path.chmod(mode)
+    except FileNotFoundError:
+        return  # deleted meanwhile

@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import stat
 import threading
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +13,7 @@ from nanny_ops.errors import DiskFull, MachineError, VerbRefused
 from nanny_ops.helper import job_verbs
 from nanny_ops.helper.authorizer import Authorizer
 from nanny_ops.helper.completed_jobs import CompletedJobs
-from nanny_ops.helper.job_verbs import JobVerbs
+from nanny_ops.helper.job_verbs import JobVerbs, share
 from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.job import start
 from nanny_ops.machine.job_store import seal, write_result
@@ -188,3 +189,20 @@ def test_a_long_verb_keeps_no_other_job_waiting(tmp_path: Path) -> None:
     release.set()
     thread.join(20)
     assert ended == ["begin"]
+
+
+def test_outputs_are_opened_and_the_rest_is_not(tmp_path: Path) -> None:
+    folder = tmp_path / "jobs" / "op-1"
+    folder.mkdir(mode=0o700, parents=True)
+    for name in ("stdout", "stderr", "script", "order.json"):
+        (folder / name).touch(mode=0o600)
+    for _ in range(2):
+        share(tmp_path / "jobs", "op-1", os.getegid())
+    modes = {path.name: stat.S_IMODE(path.stat().st_mode) for path in (folder, *folder.iterdir())}
+    closed = {"script": 0o600, "order.json": 0o600}
+    assert modes == {"op-1": 0o710, "stdout": 0o640, "stderr": 0o640, **closed}
+
+
+def test_a_job_that_is_gone_is_nothing(tmp_path: Path) -> None:
+    share(tmp_path / "jobs", "op-1", os.getegid())
+    assert not (tmp_path / "jobs").exists()
