@@ -75,6 +75,8 @@ class DrainPeer:
     storages: dict[Name, Amount] = field(default_factory=dict)
     #: Bridges of the drained node that this one lacks.
     missing_bridges: Names = field(default_factory=list)
+    #: Whether its CPU is of another model and lacks features of the drained node's; read only if a guest uses them.
+    lesser_cpu: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,6 +106,8 @@ class DrainGuest:
     bridges: Names = field(default_factory=list)
     #: Keys of its configuration that tie it to the node: passed-through devices, bind mounts, local ISO images.
     local_resources: Names = field(default_factory=list)
+    #: Whether it is a VM that sees all features of its node's CPU.
+    host_cpu: bool = False
     #: Nodes to which its disks are replicated.
     replicas: Names = field(default_factory=list)
 

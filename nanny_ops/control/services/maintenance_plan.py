@@ -116,6 +116,8 @@ def _lack(guest: DrainGuest, peer: DrainPeer) -> str:
         return "memory"
     if guest.kind == "qemu" and guest.cpus > peer.cpus:
         return "CPUs"
+    if guest.host_cpu and peer.lesser_cpu:  # Proxmox VE migrates it nonetheless, and it crashes there
+        return "features of the CPU type host"
     for storage, size in _space(guest, peer).items():
         if storage not in peer.storages:
             return f"the storage {storage}"

@@ -15,6 +15,7 @@ from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, Drai
 _DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
 _DEVICE = re.compile(r"(?:hostpci|usb|serial|parallel|dev|virtiofs)\d+|ivshmem")
 _VIRTUAL_DEVICE = re.compile(r"socket|(?:host=)?spice(?:,.*)?")
+_HOST_CPU = re.compile(r"(?:^|,)(?:cputype=)?(?:host|max)(?:,|$)")
 _SIZE = re.compile(r"([0-9.]+)([KMGT]?)")
 _UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
@@ -28,12 +29,14 @@ def read(cluster: ClusterAccess, also: Collection[int]) -> ClusterReading:
     rows = resources.rows
     bridges = _bridges(cluster, cluster.node)
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]
+    guests = sorted(_guests(cluster, rows, also), key=lambda guest: guest.vmid)
+    peers = [_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])]
     return ClusterReading(
         node=cluster.node,
         votes=read_votes(cluster),
         gates=read_gates(cluster),
-        peers=[_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])],
-        guests=sorted(_guests(cluster, rows, also), key=lambda guest: guest.vmid),
+        peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
+        guests=guests,
     )
 
 
@@ -58,7 +61,8 @@ def with_config(guest: DrainGuest, config: Row, shared: Collection[str]) -> Drai
             size = _SIZE.fullmatch(options.get("size", ""))
             count = int(float(size[1]) * _UNITS[size[2]]) if size else 0
             disks.append(DrainDisk(volume=volume[:255], storage=storage, size=count, shared=storage in shared))
-    return replace(guest, disks=disks, bridges=bridges, local_resources=local, lock=str(config.get("lock", "")))
+    lock, host_cpu = str(config.get("lock", "")), bool(_HOST_CPU.search(str(config.get("cpu", ""))))
+    return replace(guest, disks=disks, bridges=bridges, local_resources=local, lock=lock, host_cpu=host_cpu)
 
 
 def _guests(cluster: ClusterAccess, rows: list[Row], also: Collection[int]) -> list[DrainGuest]:
@@ -104,6 +108,18 @@ def _peer(cluster: ClusterAccess, node: Row, rows: list[Row], bridges: set[str])
         },
         missing_bridges=sorted(bridges - _bridges(cluster, name)),
     )
+
+
+def _with_cpus(cluster: ClusterAccess, peers: list[DrainPeer]) -> list[DrainPeer]:
+    """Compare the CPUs; the flags of one model do not count, since they differ between kernels."""
+    own, *others = (
+        cluster.api.get(f"nodes/{name}/status")["cpuinfo"] for name in (cluster.node, *(peer.name for peer in peers))
+    )
+    needed = set(own["flags"].split())
+    return [
+        replace(peer, lesser_cpu=cpu["model"] != own["model"] and not needed.issubset(cpu["flags"].split()))
+        for peer, cpu in zip(peers, others, strict=True)
+    ]
 
 
 def _bridges(cluster: ClusterAccess, node: str) -> set[str]:

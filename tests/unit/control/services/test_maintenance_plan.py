@@ -43,6 +43,12 @@ def test_one_guest(guest: dict[str, Any], options: dict[str, Any], method: str, 
     assert all(gate.state == "ok" for gate in gates) == (method != "blocked")
 
 
+@pytest.mark.parametrize(("host_cpu", "target"), [(False, "b"), (True, "c")])
+def test_a_vm_with_the_cpu_of_its_host_avoids_a_lesser_one(host_cpu: bool, target: str) -> None:
+    peers, guests = [replace(PEER, lesser_cpu=True), PEERS[1]], [replace(VM, host_cpu=host_cpu)]
+    assert place(replace(READING, peers=peers, guests=guests), MaintenanceOptions())[0][0].target == target
+
+
 def test_placed_guests_use_up_the_room() -> None:
     guests = [replace(VM, vmid=vmid, running=vmid < 104) for vmid in range(100, 105)]
     placements, _ = place(replace(READING, guests=guests), MaintenanceOptions())

@@ -1,5 +1,7 @@
 """Read votes, room and guests."""
 
+from typing import Any
+
 import pytest
 
 from nanny_ops.lab.pve.state.access import Grant
@@ -27,6 +29,22 @@ def test_a_guest_that_the_token_cannot_see_is_not_overlooked(node: Node) -> None
     result = node.do("check")
     assert (result.outcome, result.reading) == ("blocked", None)
     assert "VM.Audit on /vms/201" in result.reason
+
+
+def test_cpus_are_compared_for_a_vm_that_uses_all_features(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    cpus = {"pve1": ("A", "sse avx"), "pve2": ("A", "sse"), "pve3": ("B", "sse")}
+    get = node.api.get
+
+    def with_cpu(path: str, **parameters: Any) -> Any:
+        cpu = cpus.get(path.removeprefix("nodes/").removesuffix("/status"))
+        return {"cpuinfo": {"model": cpu[0], "flags": cpu[1]}} if cpu else get(path, **parameters)
+
+    monkeypatch.setattr(node.api, "get", with_cpu)
+    for kind, lesser in ("x86-64-v2-AES", []), ("host", ["pve3"]), ("flags=+aes,cputype=max", ["pve3"]):
+        node.state.update(201, cpu=kind)
+        assert [peer.name for peer in read(node, []).peers if peer.lesser_cpu] == lesser
+    cpus["pve3"] = ("B", "sse avx avx2")
+    assert not any(peer.lesser_cpu for peer in read(node, []).peers)
 
 
 def test_what_ties_a_guest_to_its_node() -> None:
