@@ -9,6 +9,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Rollout {{ $labels.name }} is halted; see 'nanny-ops rollout show {{ $labels.rollout }}'."
+      - alert: NannyMaintenanceHalted
+        expr: max without (instance) (nanny_maintenance_halted) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A node maintenance is halted; see 'nanny-ops node patch show {{ $labels.maintenance }}'."
       - alert: NannyApprovalPending
         expr: max without (instance, state) (nanny_rollouts{state="awaiting_approval"}) > 0
         for: 4h

@@ -41,6 +41,7 @@ def test_the_metrics_are_valid_and_are_those_that_are_queried(fleet: TestClient,
     ("alert", "series", "hourly", "firing"),
     [
         ("NannyRolloutHalted", "nanny_rollout_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
+        ("NannyMaintenanceHalted", "nanny_maintenance_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyApprovalPending", 'nanny_rollouts{state="awaiting_approval"}', "1+0x5", {3: 0, 5: 1}),
         ("NannyWindowMissed", "nanny_schedule_missed_total", "2 2 _x30 3+0x20", {1: 0, 33: 1, 50: 0}),
         ("NannyWindowMissed", "nanny_schedule_missed_total", "0 _ 1", {0: 0, 2: 1}),

@@ -1,4 +1,4 @@
-"""Schedules and rollouts for Prometheus, read from the store, so that every control plane reports the same."""
+"""Schedules, rollouts and maintenances for Prometheus, from the store: every control plane reports the same."""
 
 from collections import Counter
 from typing import get_args
@@ -8,6 +8,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import maintenance as maintenances
 from nanny_ops.control.store import rollout as rollouts
 from nanny_ops.control.store import schedule as schedules
 from nanny_ops.control.store import team as teams
@@ -26,7 +27,9 @@ class _Snapshot(Collector):
 def exposition(tx: Tx, person: Person) -> bytes:
     """Return the metrics of a person's teams in the text format."""
     names = {key: name for key, name in teams.names(tx).items() if key in person.teams}
-    return generate_latest(_Snapshot([*_of_schedules(tx, names), *_of_rollouts(tx, names)]))
+    return generate_latest(
+        _Snapshot([*_of_schedules(tx, names), *_of_rollouts(tx, names), _of_maintenances(tx, names)])
+    )
 
 
 def _of_schedules(tx: Tx, names: dict[str, str]) -> list[Metric]:
@@ -63,3 +66,14 @@ def _of_rollouts(tx: Tx, names: dict[str, str]) -> list[Metric]:
         for state in get_args(TargetState):
             targets.add_metric((*values, state), counts[state])
     return [states, halted, targets]
+
+
+def _of_maintenances(tx: Tx, names: dict[str, str]) -> Metric:
+    labels = ("team", "maintenance")
+    halted = GaugeMetricFamily(
+        "nanny_maintenance_halted", "Whether an unfinished maintenance is halted.", labels=labels
+    )
+    for team_id, name in names.items():
+        for found in maintenances.open_of_team(tx, team_id):
+            halted.add_metric((name, found.id), maintenances.progress_of(found).state == "halted")
+    return halted

@@ -4,11 +4,11 @@ from datetime import timedelta
 
 from sqlalchemy import select
 
-from nanny_ops.control.services import change
+from nanny_ops.control.services import change, rollout_metrics
 from nanny_ops.control.store import maintenance as store
 from nanny_ops.control.store.tables import events
 from nanny_ops.protocol.clock import stamp
-from tests.unit.control.services.batch_site import TEAM
+from tests.unit.control.services.batch_site import PERSON, TEAM
 from tests.unit.control.services.maintenance_site import Nodes, nodes
 
 __all__ = ["nodes"]
@@ -24,6 +24,8 @@ def test_every_transition_is_an_event(nodes: Nodes) -> None:
     nodes.do("pause")
     nodes.do("resume")
     assert (nodes.after().state, busy(nodes)) == ("halted", {"main"})
+    exported = nodes.database.read_now(lambda tx: rollout_metrics.exposition(tx, PERSON)).decode()
+    assert f'nanny_maintenance_halted{{maintenance="{nodes.key}",team="default"}} 1.0' in exported
     nodes.do("abort")
     assert (nodes.after().state, busy(nodes)) == ("aborted", set())
     query = select(events.c.kind).where(events.c.kind.like("maintenance.%"))
