@@ -1,21 +1,23 @@
-"""Manage accounts directly in the local database, also before the first ``serve``; needs access to its directory."""
+"""Manage accounts and their tokens directly in the local database, also before the first ``serve``."""
 
 import os
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from dataclasses import asdict, replace
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.services import account
+from nanny_ops.control.services import account, session
+from nanny_ops.control.services import token as tokens
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings_loader import load
 from nanny_ops.control.store import user as store
 from nanny_ops.control.store.audit_actor import CALLER, Caller
 from nanny_ops.control.store.database import Tx
-from nanny_ops.errors import NotFound
+from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import now
+from nanny_ops.protocol.token import TokenRequest
 from nanny_ops.protocol.user import User, UserChange, UserRequest
 
 T = TypeVar("T")
@@ -104,6 +106,25 @@ class LocalUsers:
             return self._database.write_now(run)
         finally:
             CALLER.reset(typist)
+
+
+def add_token(email: str, body: Mapping[str, Any]) -> dict[str, Any]:
+    """Create an operator's token that acts for a user and return it with its secret.
+
+    Raises NotFound, ValidationFailed, Forbidden.
+    """
+    if body.get("agent_id"):
+        raise ValidationFailed("To create a token for an agent, sign in and omit --as.")
+    with LocalUsers() as opened:
+        return opened.within(lambda tx: _add_token(tx, email, TokenRequest(**body)))
+
+
+def _add_token(tx: Tx, email: str, request: TokenRequest) -> dict[str, Any]:
+    user = store.by_email(tx, email)
+    if user is None or user.disabled:
+        raise NotFound(f"There is no account for {email} that may sign in.")
+    at = now()
+    return asdict(tokens.issued(tokens.add(tx, session.as_person(tx, user), request, at), at))
 
 
 def _typist() -> Caller:

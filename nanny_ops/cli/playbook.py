@@ -14,7 +14,6 @@ from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Live, follow, playbook_line
-from nanny_ops.cli.playbook_scope import confirm
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
 from nanny_ops.client import Client
@@ -48,6 +47,8 @@ RUNS: dict[str, Column] = {
 HOSTS = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ignored")
 Key = Annotated[str, whole_id("RUN", "playbook-runs")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it to its end; exit code 1 on failure.")]
+#: Number of host names to show.
+HOSTS_SHOWN = 5
 
 
 @app.command("list")
@@ -108,7 +109,7 @@ def run(
         kinds = {option["name"]: option["type"] for option in client.playbook(name)["options"]} if var else {}
         body["vars"] = variables(var or [], vars_file, kinds)
         if not (limit or yes):
-            confirm(client, body)
+            confirm_all_hosts(client, body)
         placed = client.run_playbook(body)
         if watch:
             _watch(client, placed, as_json=as_json)
@@ -170,6 +171,24 @@ def cancel(run_id: Key, as_json: AsJson = False) -> None:
     else:
         suffix = " and is asked to end" if found.cancel_requested_at and found.status == "running" else ""
         typer.echo(f"{found.id} is {found.status}{suffix}.")
+
+
+def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool | None = None) -> None:
+    """Show how many hosts an order without a limit targets, and ask for confirmation unless there are none.
+
+    Raises SettingsError if there is no terminal, and typer.Exit if the answer is no.
+    """
+    hosts = client.playbook_scope(order).hosts
+    if not hosts:
+        return
+    more = f" and {len(hosts) - HOSTS_SHOWN} more" if len(hosts) > HOSTS_SHOWN else ""
+    number = "1 host" if len(hosts) == 1 else f"{len(hosts)} hosts"
+    message = f"Without --limit, '{order['playbook']}' may run on {number}: {', '.join(hosts[:HOSTS_SHOWN])}{more}."
+    if not (sys.stdin.isatty() and sys.stderr.isatty() if can_ask is None else can_ask):
+        raise SettingsError(f"{message} Add --yes to run it there, or --limit with a host or group.")
+    if not typer.confirm(f"{message} Run it?", err=True):
+        typer.echo("Nothing was ordered.", err=True)
+        raise typer.Exit(1)
 
 
 def variables(given: list[str], file: Path | None, kinds: Mapping[str, str]) -> dict[str, Any]:

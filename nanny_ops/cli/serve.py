@@ -14,11 +14,12 @@ from typing import Annotated, Any, cast
 
 import typer
 
-from nanny_ops.cli import serve_tls
 from nanny_ops.cli.command_group import Noun
+from nanny_ops.cli.text_input import read_bytes
 from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.machine import readiness
 from nanny_ops.machine.light_import import without
+from nanny_ops.protocol import text_file
 
 # structlog and cryptography load these where they are installed, for features that are not used here: 7 MiB.
 with without("rich", "pygments", "greenlet", "bcrypt"):
@@ -68,7 +69,7 @@ def serve(
     # FastAPI would load the former Pydantic only to refuse its models: 1.4 MiB.
     sys.modules.setdefault("pydantic.v1", cast("ModuleType", None))
     app = create_app(settings)
-    loaded = serve_tls.load(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
+    loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     Server(loaded).run(sockets=[listener])
     if app.state.control.phase == "failed":
         raise NannyError("The control plane cannot start; the log above says why.")
@@ -104,13 +105,42 @@ def check_certificate(certificate: Path | None, key: Path | None) -> None:
                 "certificate and key, and the user of 'serve' must be able to read them."
             ) from error
     try:
-        files = (serve_tls.readable(certificate) or certificate, serve_tls.readable(key))
+        files = (pem_path(certificate) or certificate, pem_path(key))
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(*files, password="")
     except (ssl.SSLError, ValueError) as error:
         raise SettingsError(
             f"--tls-cert {certificate} and --tls-key {key or certificate} do not belong together, or are not PEM "
             f"without a pass phrase: {error}."
         ) from error
+
+
+def pem_path(path: Path | None) -> Path | None:
+    """Return a path for OpenSSL: the file itself, or a converted copy in memory if it is not plain PEM.
+
+    Raises SettingsError.
+    """
+    if path is None:
+        return None
+    content = read_bytes(path)
+    plain = text_file.pem(content)
+    if plain == content:
+        return path
+    descriptor = os.memfd_create(path.name)  # open as long as the process lives
+    with os.fdopen(descriptor, "wb", closefd=False) as copy:
+        copy.write(plain)
+    return Path(f"/proc/self/fd/{descriptor}")
+
+
+def load_tls(config: uvicorn.Config, certificate: Path | None, key: Path | None) -> uvicorn.Config:
+    """Load a server's settings. Raises SettingsError if certificate or key is invalid, or they do not match."""
+    try:
+        config.load()
+    except ssl.SSLError as error:
+        reason = f" ({error.reason.replace('_', ' ').lower()})" if error.reason else ""
+        raise SettingsError(
+            f"{certificate} and {key} are not a certificate and its private key in PEM{reason}."
+        ) from error
+    return config
 
 
 def bind(settings: Settings) -> socket.socket:
@@ -132,8 +162,8 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         app,
         log_config=None,
         access_log=False,
-        ssl_certfile=serve_tls.readable(settings.tls_cert),
-        ssl_keyfile=serve_tls.readable(settings.tls_key),
+        ssl_certfile=pem_path(settings.tls_cert),
+        ssl_keyfile=pem_path(settings.tls_key),
         proxy_headers=settings.behind_proxy,
         forwarded_allow_ips="127.0.0.1,::1",
         timeout_graceful_shutdown=GRACE,

@@ -89,9 +89,9 @@ def add(
     lives = minutes * 60 or days * DAY
     body = {"name": name, "expires_in": lives, "team_id": team, "scopes": scope or []}
     if person:
-        from nanny_ops.cli import token_here  # the control plane is not installed on clients
+        from nanny_ops.cli import local_user  # the control plane is not installed on clients
 
-        _print_token(token_here.add(person, body), as_json=as_json)
+        _print_token(local_user.add_token(person, body), as_json=as_json)
         return
     with connect() as client:
         if agent:

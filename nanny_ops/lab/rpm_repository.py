@@ -44,9 +44,7 @@ _ADVISORY = """<?xml version="1.0" encoding="UTF-8"?>
 def lay_rpm_repository(root: Path) -> None:
     """Install the old packages in a root, offer the newer ones to dnf and zypper. Raises MachineError."""
     (root / "etc/rpm").mkdir(parents=True, exist_ok=True)
-    (root / "etc/rpm/macros.lab").write_text(
-        "%_dbpath /var/lib/rpm\n"
-    )  # Debian's default is in the caller's home directory
+    (root / "etc/rpm/macros.lab").write_text("%_dbpath /var/lib/rpm\n")  # Debian's default is in $HOME
     build(root, INSTALLED, OLD)
     offer(root, (*OFFERED, STUCK))
     inside(root, "sh", "-c", f"rpm --install --nodeps /{OLD}/noarch/*.rpm")

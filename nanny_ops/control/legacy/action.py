@@ -5,6 +5,7 @@ Each action does what a route of the API does, and fails with messages that thes
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from fastapi import Request, Response
@@ -15,12 +16,13 @@ from pydantic_core import from_json
 
 from nanny_ops.control.api.problem import flat, from_validation
 from nanny_ops.control.api.state import Take, host_agent, peer_of, person, set_dialect, state_of
-from nanny_ops.control.legacy.agent import to_legacy, to_status
 from nanny_ops.control.legacy.metrics import to_reading
 from nanny_ops.control.services import agent as agents
 from nanny_ops.control.services import metrics as readings
+from nanny_ops.control.services.agent import health
 from nanny_ops.control.services.enrollment import REFRESH_DAYS
 from nanny_ops.control.store import agent as store
+from nanny_ops.control.store.agent import Agent
 from nanny_ops.errors import (
     AccessDenied,
     AuthorizationPending,
@@ -36,6 +38,7 @@ from nanny_ops.errors import (
     UnknownAction,
     ValidationFailed,
 )
+from nanny_ops.protocol.clock import stamp_micros
 from nanny_ops.protocol.enrollment import (
     Authorize,
     DeviceAuthStart,
@@ -214,6 +217,33 @@ def _without_nulls(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
     return [_without_nulls(item) for item in value] if isinstance(value, list) else value
+
+
+def to_legacy(agent: Agent, now: datetime) -> dict[str, Any]:
+    """Return an agent as the action ``list`` shows it; fields that are not stored are empty."""
+    return {
+        "id": agent.id,
+        "hostname": agent.hostname,
+        "os_type": agent.os_type,
+        "os_info": agent.platform,
+        "os_version": "",
+        "version": agent.version,
+        **to_status(agent, now),
+        "created": stamp_micros(agent.created_at),
+        "kernel_version": agent.kernel_version,
+        "arch": "",
+    }
+
+
+def to_status(agent: Agent, now: datetime) -> dict[str, Any]:
+    """Return the status, health and last report of an agent."""
+    judged = "offline" if agent.status == "revoked" else health(agent.last_seen, now)
+    words = {"healthy": "healthy", "stale": "stale"}
+    return {
+        "status": agent.status,
+        "health": words.get(judged, "inactive"),
+        "last_seen": stamp_micros(agent.last_seen) or "",
+    }
 
 
 def _read(kind: type[T], body: Json) -> T:

@@ -177,8 +177,7 @@ def expire(tx: Tx, operation: Operation, now: datetime) -> Operation:
         Status.PENDING: "The agent did not fetch it in time.",
         Status.DELIVERED: "The agent did not begin it in time.",
     }.get(Status(operation.status), "The agent did not report its end in time; a late result is still accepted.")
-    if (
-        operation.kind == "patch" and operation.started_at is not None
-    ):  # a last line without a newline, such as a prompt
+    if operation.kind == "patch" and operation.started_at is not None:
+        # There may be a last line without a newline, such as a prompt.
         events.emit_rest_of_outputs(tx, operation, micros(now))
     return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.EXPIRED.value, reason=reason)

@@ -12,7 +12,7 @@ from typing import Any
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks.catalogue import Entry
 from nanny_ops.control.playbooks.folder import Ending
-from nanny_ops.control.services import change, order, playbook_inventory, playbook_token, request_key
+from nanny_ops.control.services import change, order, playbook_inventory, request_key, token
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.change import Change, Place
 from nanny_ops.control.services.principal import Person
@@ -21,6 +21,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import playbook_run as store
 from nanny_ops.control.store import retention
+from nanny_ops.control.store import token as token_store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import NEVER, Operation
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -44,6 +45,8 @@ HOST_KEY = re.compile(r"[A-Za-z0-9.,:\[\]|+/=*_-]{1,1024} [a-z0-9@.-]{1,64} [A-Z
 FOLLOWED_EVERY = 30
 #: How long after its time limit a run that no control plane follows counts as lost.
 DESERTED = timedelta(minutes=15)
+#: How long the token outlives the run's time limit, since a run may be ended late.
+TOKEN_GRACE = timedelta(minutes=5)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -197,7 +200,7 @@ def begin(tx: Tx, run_id: str, now: datetime, scopes: Sequence[Scope] = ()) -> s
         return None
     operations.move(tx, run, Status.RUNNING, now, started_at=micros(now))
     _emit(tx, run, "playbook.started", now)
-    return playbook_token.issue(tx, run, scopes, now) if scopes else ""
+    return issue_token(tx, run, scopes, now) if scopes else ""
 
 
 def requeue(tx: Tx, run_id: str) -> None:
@@ -240,6 +243,22 @@ def forget(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
     return ids
 
 
+def issue_token(tx: Tx, run: Operation, scopes: Sequence[Scope], now: datetime) -> str:
+    """Create a run's token, which acts for the run's author in its team; return its secret, which is not stored."""
+    expires = now + timedelta(seconds=run.request["timeout_seconds"]) + TOKEN_GRACE
+    owned = {"name": _token_name(run), "created_by": run.created_by, "team_id": run.team_id}
+    return token.issue(tx, "operator", now, expires, scopes=sorted(set(scopes)), **owned)[1]
+
+
+def revoke_tokens(tx: Tx, run: Operation, now: datetime) -> None:
+    """Revoke the tokens of a run."""
+    token_store.revoke_named(tx, run.team_id, _token_name(run), micros(now))
+
+
+def _token_name(run: Operation) -> str:
+    return f"playbook {run.id}"
+
+
 def _end(tx: Tx, run: Operation, ending: Ending, now: datetime) -> Operation:
     status = Status.COMPLETED if ending.outcome.value in GOOD else Status.FAILED
     if ending.outcome == RunOutcome.CANCELLED:
@@ -247,7 +266,7 @@ def _end(tx: Tx, run: Operation, ending: Ending, now: datetime) -> Operation:
     reason = f"{ending.reason} {summary(progress_of(run).excluded)}".strip()
     detail = {"outcome": ending.outcome.value, "reason": reason}
     events.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, micros(now))
-    playbook_token.end(tx, run, now)
+    revoke_tokens(tx, run, now)
     _emit(tx, run, "playbook.ended", now, **detail)
     result = _result(run, hosts=ending.hosts, exit_code=ending.exit_code, left_out=ending.left_out)
     return operations.move(tx, run, status, now, result=result, **detail)

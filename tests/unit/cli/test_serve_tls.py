@@ -7,8 +7,7 @@ import pytest
 import trustme
 from fastapi import FastAPI
 
-from nanny_ops.cli import serve_tls
-from nanny_ops.cli.serve import uvicorn_config
+from nanny_ops.cli.serve import load_tls, pem_path, uvicorn_config
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 from tests.saved_file import SAVES
@@ -25,7 +24,7 @@ def pair(tmp_path: Path) -> tuple[Path, Path]:
 
 def loaded(certificate: Path, key: Path) -> bool:
     config = uvicorn_config(FastAPI(), Settings(tls_cert=certificate, tls_key=key))
-    return serve_tls.load(config, certificate, key).ssl is not None
+    return load_tls(config, certificate, key).ssl is not None
 
 
 @pytest.mark.parametrize("save", [*SAVES, "der"])
@@ -40,7 +39,7 @@ def test_both_are_read_as_they_were_saved(pair: tuple[Path, Path], save: str) ->
 
 
 def test_what_openssl_reads_is_not_copied(pair: tuple[Path, Path]) -> None:
-    assert [serve_tls.readable(file) for file in (*pair, None)] == [*pair, None]
+    assert [pem_path(file) for file in (*pair, None)] == [*pair, None]
 
 
 def test_a_pair_that_is_none_is_named(pair: tuple[Path, Path]) -> None:

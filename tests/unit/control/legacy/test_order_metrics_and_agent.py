@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.legacy import agent as legacy_agent
-from nanny_ops.control.legacy import metrics, order
+from nanny_ops.control.legacy import action, metrics, order
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.order_kind import record_of as record
@@ -190,5 +189,5 @@ def test_an_exit_code_is_a_number(code: str) -> None:
 def test_health_is_told_in_their_words(now: datetime, status: str, silence: int, health: str) -> None:
     seen = micros(now) - silence * 1_000_000
     row = agents.Agent("a", "t", "h", "debian", "debian", "1", "", "6", "linux", [], status, 0, last_seen=seen)
-    assert legacy_agent.to_status(row, now)["health"] == health
-    assert legacy_agent.to_legacy(replace(row, last_seen=None), now)["last_seen"] == ""
+    assert action.to_status(row, now)["health"] == health
+    assert action.to_legacy(replace(row, last_seen=None), now)["last_seen"] == ""

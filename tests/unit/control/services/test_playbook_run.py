@@ -12,6 +12,7 @@ from nanny_ops.control.playbooks.folder import Ending
 from nanny_ops.control.services import event as events
 from nanny_ops.control.services import order
 from nanny_ops.control.services import playbook_run as service
+from nanny_ops.control.services import token as tokens
 from nanny_ops.control.services.playbook import KIND
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings import Settings
@@ -19,8 +20,9 @@ from nanny_ops.control.store import audit
 from nanny_ops.control.store import playbook_run as store
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Database
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.control.store.operation import NEVER, Operation
+from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.playbook import Playbook, PlaybookOption
 from nanny_ops.protocol.playbook_run import NewHost, PlaybookRunRequest, RunOutcome
 
@@ -192,3 +194,25 @@ def test_a_check_for_other_new_hosts_allows_nothing(database: Database, now: dat
         place(database, now, new_hosts=[NewHost(name="a", address="10.0.0.2")])
     run = place(database, now, new_hosts=[NewHost(name="a", address="10.0.0.1")])
     assert KIND.to_response(run).new_hosts == [NewHost(name="a", address="10.0.0.1")]
+
+
+def _run(now: datetime) -> Operation:
+    return Operation(
+        id="run-1", team_id=teams.DEFAULT, agent_id="", kind="playbook", status="running", target="fleet",
+        request={"timeout_seconds": 60}, created_by="user-1", created_at=micros(now), updated_at=0, expires_at=NEVER,
+    )  # fmt: skip
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_token_lives_as_long_as_its_run(database: Database, now: datetime) -> None:
+    run = _run(now)
+    secret = database.write_now(lambda tx: service.issue_token(tx, run, ["read", "enrol"], now))
+    other = database.write_now(lambda tx: service.issue_token(tx, run, ["read"], now))
+    found = database.read_now(lambda tx: tokens.presented(tx, secret, now))
+    assert (found.created_by, found.team_id, found.scopes) == ("user-1", teams.DEFAULT, ["enrol", "read"])
+    with pytest.raises(TokenExpired):
+        database.read_now(lambda tx: tokens.presented(tx, secret, now + timedelta(seconds=361)))
+    database.write_now(lambda tx: service.revoke_tokens(tx, run, now))
+    for ended in (secret, other):
+        with pytest.raises(TokenInvalid):
+            database.read_now(lambda tx, ended=ended: tokens.presented(tx, ended, now))  # type: ignore[misc]

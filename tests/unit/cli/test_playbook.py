@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli import playbook
 from nanny_ops.cli.live import playbook_line
-from nanny_ops.cli.playbook_scope import confirm
+from nanny_ops.cli.playbook import confirm_all_hosts
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from tests.unit.client.test_playbook import RUN
@@ -34,7 +34,7 @@ def plane(hosts: list[str], asked: list[str]) -> httpx.MockTransport:
 def ask(hosts: list[str], **how: Any) -> None:
     """Ask as before a run."""
     with Client("http://127.0.0.1:1", "t", transport=plane(hosts, [])) as client:
-        confirm(client, {"playbook": "facts"}, **how)
+        confirm_all_hosts(client, {"playbook": "facts"}, **how)
 
 
 def test_nobody_is_asked_where_there_is_no_host() -> None:
