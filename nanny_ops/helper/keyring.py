@@ -58,9 +58,9 @@ class Keyring:
         return usable(self._read(), policy)
 
     def learn(self, offered: Sequence[SigningKey], policy: Policy) -> dict[str, TrustedKey]:
-        """Accept offered keys that trusted keys vouch for, and return all trusted keys.
+        """Accept offered keys that trusted keys endorse, and return all trusted keys.
 
-        Raises SettingsError, MachineError, and VerbRefused where no key could vouch.
+        Raises SettingsError, MachineError, and VerbRefused if no key is trusted.
         """
         if len(offered) > MOST_KEYS:
             raise VerbRefused(f"{len(offered)} keys are more than a team may have.")

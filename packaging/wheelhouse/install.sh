@@ -48,9 +48,9 @@ fi
 # A Python is suitable if there are wheels for it: compiled parts are built for one version.
 fits='
 import json, pathlib, platform, sys
-told = json.loads(pathlib.Path(sys.argv[1], "manifest.json").read_text())
+manifest = json.loads(pathlib.Path(sys.argv[1], "manifest.json").read_text())
 mine = "%d.%d" % sys.version_info[:2]
-sys.exit(told["format"] != 1 or mine not in told["pythons"] or platform.machine() != told["machine"])
+sys.exit(manifest["format"] != 1 or mine not in manifest["pythons"] or platform.machine() != manifest["machine"])
 '
 find_python() {
     for python in ${wanted:-/usr/bin/python3 python3 python3.13 python3.12 python3.11}; do
@@ -66,12 +66,12 @@ find_python() {
 check='
 import hashlib, json, pathlib, sys
 here = pathlib.Path(sys.argv[1])
-told = json.loads((here / "manifest.json").read_text())
-for name, digest in told["files"].items():
+manifest = json.loads((here / "manifest.json").read_text())
+for name, digest in manifest["files"].items():
     file = here / name
     if not file.is_file() or hashlib.sha256(file.read_bytes()).hexdigest() != digest:
         sys.exit("install.sh: %s is not what the manifest says; unpack the file again" % file)
-print(told["version"])
+print(manifest["version"])
 '
 
 if [ -e "$prefix/bin/$program" ] && command -v dpkg-query >/dev/null && owner=$(dpkg-query -S "$prefix/bin/$program" 2>/dev/null); then
