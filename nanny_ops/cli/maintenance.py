@@ -51,6 +51,10 @@ class Typed(patch_run.Typed):
     restart_containers: option.RestartContainers = False
     with_local_disks: option.WithLocalDisks = False
     allow_downtime: option.AllowDowntime = False
+    ignore_services: option.IgnoreServices = False
+    service_tag: Annotated[
+        patch_run.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
+    ] = None
     parallel: option.Parallel = 2
     migration_timeout: option.MigrationTimeout = "2h"
     reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
@@ -152,12 +156,14 @@ def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, for
 
 
 def _request(nodes: list[str], typed: Typed) -> dict[str, Any]:
-    as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "parallel", "until")
+    as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
     return {
         "nodes": patch_choice.words(nodes),
         "policy": patch_run.parse(typed)[0],
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
+        "until": typed.until,
+        **({"service_tags": patch_choice.words(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

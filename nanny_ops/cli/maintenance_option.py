@@ -15,4 +15,7 @@ WithLocalDisks = Annotated[
 AllowDowntime = Annotated[
     bool, typer.Option("--allow-downtime", help="Let guests stay that cannot move.", rich_help_panel=PANEL)
 ]
+IgnoreServices = Annotated[
+    bool, typer.Option("--ignore-services", help="Let members of a service be down together.", rich_help_panel=PANEL)
+]
 MigrationTimeout = Annotated[str, typer.Option(help="Time to move the guests of a node.", rich_help_panel=PANEL)]

@@ -23,7 +23,7 @@ GATES: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
 
 @dataclass
 class SimulatedCluster:
-    """Nodes with one vote and 256 GiB each; ``guests`` has the node of each VM, which runs on shared storage."""
+    """Nodes with one vote and 256 GiB each; ``guests`` has the node of each guest; all are on shared storage."""
 
     nodes: list[str]
     guests: dict[int, str]
@@ -32,6 +32,8 @@ class SimulatedCluster:
     closed: list[Gate] = field(default_factory=list)
     #: Guests whose migrations fail.
     stuck: set[int] = field(default_factory=set)
+    #: Fields in which a guest differs from a VM that can migrate, such as ``kind`` and ``ha``.
+    unusual: dict[int, dict[str, Any]] = field(default_factory=dict)
     #: The home of each guest that is away.
     homes: dict[int, str] = field(default_factory=dict)
 
@@ -67,7 +69,9 @@ class SimulatedCluster:
                 if name != node
             ],
             guests=[
-                DrainGuest(vmid=vmid, kind="qemu", node=place, running=True, memory=GIB)
+                DrainGuest(
+                    vmid=vmid, node=place, running=True, memory=GIB, **{"kind": "qemu", **self.unusual.get(vmid, {})}
+                )
                 for vmid, place in self.guests.items()
             ],
         )

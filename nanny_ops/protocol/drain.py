@@ -15,7 +15,7 @@ REASON_CAP = 1000
 NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,62}")
 
 DrainAction = Literal["check", "evacuate", "restore"]
-GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests"]
+GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests", "members"]
 #: ``waiting`` and ``unknown`` may pass by themselves; ``failed`` needs a person.
 GateState = Literal["ok", "waiting", "unknown", "failed"]
 Name = Annotated[str, MaxLen(255)]

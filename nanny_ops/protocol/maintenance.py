@@ -8,6 +8,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 from nanny_ops.protocol import drain, reboot
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import Word
 from nanny_ops.protocol.rollout import RebootRule
 
 MaintenanceState = Literal["running", "paused", "halted", "aborting", "completed", "aborted", "failed"]
@@ -33,6 +34,8 @@ class MaintenanceOptions:
     with_local_disks: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False
+    #: Let members of one service be down at the same time.
+    ignore_services: bool = False
     #: How long a gate or an agent is waited for before the maintenance halts.
     wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
     #: Time limit for moving the guests of one node, each way.
@@ -48,6 +51,8 @@ class MaintenanceRequest(MaintenanceOptions):
     policy: PatchTerms
     reboot: RebootRule = "if-required"
     reboot_timeout_seconds: RebootTimeout = 900
+    #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
+    service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
     #: Nothing begins that is expected to end after this time, in ISO 8601.
     until: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""

@@ -1,7 +1,8 @@
 """Months of schedules, rollouts and node maintenance with faults, checked against the simulation's own truth.
 
 A site has clusters of five nodes and 25 guests. Its guests are patched each month. In the same night of every third
-month its nodes are too: those of half the clusters by maintenance, the others by a rollout with reboots.
+month its nodes are too: those of half the clusters by maintenance, the others by a rollout with reboots. A
+maintenance moves the members of services by a restart, and other guests live.
 """
 
 import random
@@ -72,6 +73,7 @@ class Year(SimulatedFleet):
         self.clusters: dict[str, SimulatedCluster] = {}
         self.windows: dict[str, list[datetime]] = {}
         self.changing: dict[str, Job] = {}
+        self.moving: dict[str, Job] = {}
         self.crashed: set[str] = set()
         self.halted: set[str] = set()
         self.patched: Counter[tuple[str | None, str]] = Counter()
@@ -116,10 +118,13 @@ class Year(SimulatedFleet):
         if changes:
             self._draw_fate(job)
             self._take_down(job)
+        elif job.kind == "drain" and state != "aborting":
+            self._restart_containers(job)
         self.later((job.end - job.start).total_seconds(), partial(self.finish, job=job))
 
     def finish(self, tx: Tx, job: Job) -> None:
         machine, placed = job.machine, job.order
+        self.moving = {name: mover for name, mover in self.moving.items() if mover is not job}
         if self.changing.get(machine.name) is job:
             del self.changing[machine.name]
             self.clusters[machine.cluster].offline -= {machine.name} - self.crashed
@@ -151,6 +156,8 @@ class Year(SimulatedFleet):
             self.clusters[name] = SimulatedCluster(
                 nodes, {self.machines[key].vmid or 0: self.machines[key].node for key in guests}
             )
+            members = [self.machines[key] for key, tag in guests.items() if tag.startswith("service-")]
+            self.clusters[name].unusual = {member.vmid or 0: {"kind": "lxc"} for member in members}
             self.windows[name] = starts
         for called, months in ((f"monthly{site}", "*"), (f"quarterly{site}", "1,4,7,10")):
             wanted = WindowRequest(
@@ -161,7 +168,8 @@ class Year(SimulatedFleet):
         hosts = {"kinds": ["host"], "clusters": names[1::2]}
         self._schedule(f"hosts{site}", f"quarterly{site}", select=hosts, rings=[{"max_failures": 3}])
         for name in names[::2]:
-            self._schedule(name, f"quarterly{site}", select=hosts | {"clusters": [name]}, maintenance={})
+            own = hosts | {"clusters": [name]}
+            self._schedule(name, f"quarterly{site}", select=own, maintenance={"restart_containers": True})
         for start in starts:
             self._plan_faults((start - START).total_seconds(), names)
 
@@ -218,12 +226,27 @@ class Year(SimulatedFleet):
             cluster.offline.add(machine.name)
             self._check("quorum lost", NODES - len(cluster.offline) > NODES // 2, job)
             affected = [self.by_vmid[vmid] for vmid, node in cluster.guests.items() if node == machine.name]
+        self._check_services(affected, job)
+
+    def _restart_containers(self, job: Job) -> None:
+        """Count the containers of a drain order as down while it runs; it moves its own one at a time."""
+        cluster, spec = self.clusters[job.machine.cluster], job.order.request
+        away = [vmid for vmid, home in cluster.homes.items() if home == job.machine.name]
+        vmids = away if spec["action"] == "restore" else [move["vmid"] for move in spec["moves"]]
+        containers = [self.by_vmid[vmid] for vmid in vmids if vmid in cluster.unusual]
+        self._check_services(containers, job)
+        self.moving |= {container.name: job for container in containers}
+        self.counts["containers restarted"] += len(containers)
+
+    def _check_services(self, affected: list[Machine], job: Job) -> None:
         for member in affected:
             others = [other for other in self.services.get(member.tags, ()) if other is not member]
             down = [
                 other
                 for other in others
-                if other.name in self.changing or other.node in self.clusters[other.cluster].offline
+                if other.name in self.changing
+                or other.name in self.moving
+                or other.node in self.clusters[other.cluster].offline
             ]
             self._check("two of one service", not down, job)
 

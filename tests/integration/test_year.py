@@ -26,7 +26,7 @@ def test_no_rule_is_broken(year: Year) -> None:
     year.play()
     assert not any(year.violations.values()), year.violations
     assert year.counts["targets: succeeded"] > 40, year.counts
-    assert year.counts["orders: drain"], year.counts
+    assert year.counts["containers restarted"], year.counts
     assert any(number for name, number in year.counts.items() if name.startswith("faults")), year.counts
 
 

@@ -65,8 +65,21 @@ class Scope:
 class Availability:
     """A team's fleet within one transaction; each scope is read when it is first needed."""
 
-    def __init__(self, tx: Tx, team_id: str, patterns: Sequence[str], now: datetime, *, placed: bool = True) -> None:
-        """Take the patterns of service tags; without ``placed``, orders that have not begun do not count."""
+    def __init__(
+        self,
+        tx: Tx,
+        team_id: str,
+        patterns: Sequence[str],
+        now: datetime,
+        *,
+        placed: bool = True,
+        maintenances: bool = True,
+    ) -> None:
+        """Take the patterns of service tags.
+
+        Without ``placed``, orders that have not begun do not count; without ``maintenances``, clusters in one do not.
+        """
+        self._maintenances = maintenances
         self._tx, self._team_id, self._now, self._placed = tx, team_id, now, placed
         self._patterns = [pattern.lower() for pattern in patterns]
         self._scopes: dict[str, Scope] = {}
@@ -121,19 +134,24 @@ class Availability:
         """Return why a host cannot be rebooted without the loss of a service or of quorum; None for a guest."""
         if machine.guest is not None:
             return None
-        first: dict[str, Candidate] = {}
-        for member in self._affected(machine, "reboot"):
-            for service in self.services(member):
-                if (other := first.setdefault(service, member)) is not member:
-                    both = f"{other.name} and {member.name} of {service}"
-                    return Obstacle("permanent", f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
+        if both := self.two_of_a_service(self._affected(machine, "reboot")):
+            return Obstacle("permanent", f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
         return self._quorum_obstacle(machine)
 
-    def service_obstacle(self, machine: Candidate) -> Obstacle | None:
-        """Return which other member of a running target's services is down."""
+    def two_of_a_service(self, machines: Sequence[Candidate]) -> str:
+        """Name two of these that are members of one service, as "a and b of service-web"; empty if none are."""
+        first: dict[str, Candidate] = {}
+        for member in machines:
+            for service in self.services(member):
+                if (other := first.setdefault(service, member)) is not member:
+                    return f"{other.name} and {member.name} of {service}"
+        return ""
+
+    def service_obstacle(self, machine: Candidate, excused: Sequence[Place] = ()) -> Obstacle | None:
+        """Return which other member of a running target's services is down, apart from the ``excused`` ones."""
         for service in () if self.why_down(machine) == "stopped" else self.services(machine):
             for other in self._members_of(machine.place[0], service):
-                if other.place == machine.place:
+                if other.place == machine.place or other.place in excused:
                     continue
                 if self._is_busy(other):
                     return Obstacle("busy", f"Another member of {service} is being patched or rebooted.")
@@ -223,7 +241,7 @@ class Availability:
 
     @cached_property
     def _in_maintenance(self) -> set[str]:
-        return maintenance.busy_scopes(self._tx, self._team_id)
+        return maintenance.busy_scopes(self._tx, self._team_id) if self._maintenances else set()
 
 
 def _read_scope(tx: Tx, team_id: str, key: str) -> Scope:

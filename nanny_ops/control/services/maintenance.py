@@ -7,7 +7,15 @@ from typing import Any
 
 import msgspec
 
-from nanny_ops.control.services import audit, maintenance_order, maintenance_step, order, parent_order, request_key
+from nanny_ops.control.services import (
+    audit,
+    maintenance_member,
+    maintenance_order,
+    maintenance_step,
+    order,
+    parent_order,
+    request_key,
+)
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.control.services.order_kind import OrderKind, Verb
@@ -59,14 +67,16 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         return again
 
     def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
-        """Hold a change back while another order works on a guest that it affects, or on a node of the cluster."""
+        """Hold a change back while another order works on its guests or cluster, or a service is short of a member."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
         if node is None or not node.drained or child.request.get("action") == "check":
             return ""
         moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
         other = store.conflicting_order(tx, run.progress.scope, moved, micros(now))
-        return f"The order {other} is still running in this cluster." if other else ""
+        if other:
+            return f"The order {other} is still running in this cluster."
+        return maintenance_member.judge(run, node).reason
 
     def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
         """Abort, so that cancelling the order leaves no guest away from home. Raises Conflict."""
@@ -257,6 +267,8 @@ def _check(run: MaintenanceRun) -> None:
     """Refuse now what a later step would refuse with the guests already moved."""
     if run.request.policy.expires_at:
         raise ValidationFailed("policy.expires_at: use 'until' for a maintenance.", field="policy.expires_at")
+    if not all(pattern.isprintable() for pattern in run.request.service_tags):
+        raise ValidationFailed("service_tags: use printable characters only.", field="service_tags")
     if not run.dry:
         _demand_no_other(run)
     for node in run.progress.nodes:

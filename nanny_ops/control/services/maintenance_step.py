@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from nanny_ops.control.services import maintenance_member as members
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
 from nanny_ops.control.services import operation as operations
@@ -100,20 +101,21 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         else:
             run.finish_node(node, "skipped", NO_TIME)
         return None
-    if node.step == "check" and not _hold_cluster(run, node):
-        run.reason = f"{node.name}: waiting for another maintenance or a rollout in its cluster."
+    if node.step == "check" and (why := members.why_busy(run, node) or _hold_cluster(run, node)):
+        run.reason = f"{node.name}: waiting. {why}"
         return run.now + 3 * SHORTEST_RETRY
     _place(run, node, latest)
     return None
 
 
-def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> str:
+    """Keep other maintenances and rollouts out of a node's cluster; return why that is not possible now."""
     agent, parent = orders.agent_of(run, node), run.operation
     scope = agent.cluster_pk or agent.id
     if scope in store.busy_scopes(run.tx, parent.team_id, parent.id) or rollouts.is_busy(run.tx, scope):
-        return False
+        return "Another maintenance or a rollout is working in its cluster."
     run.progress.scope = scope
-    return True
+    return ""
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) -> None:
@@ -182,7 +184,7 @@ def _take_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) 
         _wait(run, node, "The reading of the cluster is too old.")
         return
     reading = msgspec.convert(body, ClusterReading)
-    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading)]
+    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading), members.judge(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
     if closed and node.step == "plan":  # it takes other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))

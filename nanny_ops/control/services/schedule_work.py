@@ -158,6 +158,7 @@ def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> O
         policy=terms.policy,
         reboot=terms.reboot,
         reboot_timeout_seconds=terms.reboot_timeout_seconds,
+        service_tags=terms.service_tags,
         team_id=schedule.team_id,
     )
     person = schedule_terms.operator(schedule)

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 from nanny_ops.errors import MachineError, ProxmoxError
@@ -27,6 +28,8 @@ class Evacuation:
         """Read the ledger. Raises MachineError, OSError."""
         self.problems: list[str] = []
         self.notes: list[str] = []
+        #: Guests that the reboot has stopped; they stay in the ledger until they run.
+        self._unstarted: set[int] = set()
         self._directory, self._spec, self._cluster = directory, spec, cluster
         self._ledger = Ledger(directory.parent, spec.maintenance_id)
         self._migrator = Migrator(cluster, self._ledger, cluster.pace.tick() + spec.timeout_seconds, self._stopped)
@@ -57,6 +60,10 @@ class Evacuation:
     def restore(self) -> None:
         """Undo the evacuation; one guest's failure does not keep the others away. Raises MachineError, OSError."""
         cluster, ledger = self._cluster, self._ledger
+        # These first: a container that moves may be the only other member of their service.
+        self._unstarted = set(ledger.guests).intersection(self._spec.guests)
+        for vmid in sorted(self._unstarted):
+            self._attempt(f"Guest {vmid}", partial(self._start, vmid))
         if HA_MODE in ledger.entries:
             self._attempt("HA", self._leave_ha_mode)
         self._move_all([GuestMove(vmid=vmid, target=cluster.node) for vmid in ledger.guests])
@@ -73,18 +80,20 @@ class Evacuation:
         except MachineError as error:
             self.problems.append(f"{subject}: {error.message}")
 
+    def _start(self, vmid: int) -> None:
+        self._migrator.start(vmid)
+        self._unstarted.remove(vmid)
+
     def _move_all(self, moves: list[GuestMove]) -> None:
         with ThreadPoolExecutor(self._spec.parallel) as pool:
             list(pool.map(lambda move: self._attempt(f"Guest {move.vmid}", lambda: self._move(move)), moves))
 
     def _move(self, move: GuestMove) -> None:
         directory, returning = self._directory, self._spec.action == "restore"
-        if returning and move.vmid in self._spec.guests:
-            self._migrator.start(move.vmid)
         with nullcontext() if returning else target_lock.for_job(directory.parent, directory.name, move.vmid):
             if note := self._migrator.move(move.vmid, move.target):
                 self.notes.append(note)
-        if returning:
+        if returning and move.vmid not in self._unstarted:
             self._ledger.remove(f"{HOME}{move.vmid}")
 
     def _enter_ha_mode(self) -> None:

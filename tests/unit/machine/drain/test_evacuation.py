@@ -48,6 +48,15 @@ def test_guests_that_the_reboot_stopped_are_started_and_no_others(node: Node) ->
     assert (node.running(), node.lab.power.read(node.state.guests[102]).running) == ([101, 201], False)
 
 
+def test_they_are_started_before_a_container_moves(node: Node) -> None:
+    node.evacuate(101)
+    node.lab.stop(104)
+    post, asked = node.admin.post, list[str]()
+    node.admin.post = lambda path, **parameters: asked.append(path) or post(path, **parameters)
+    assert node.do("restore", guests=[104]).outcome == "ok"
+    assert asked == ["nodes/pve1/lxc/104/status/start", "nodes/pve3/lxc/101/migrate"]
+
+
 def test_no_migration_begins_after_a_cancellation(node: Node) -> None:
     (node.directory / "cancel").touch()
     assert (node.evacuate(101, 201).outcome, node.running()) == ("cancelled", [101, 104, 201])

@@ -61,6 +61,9 @@ options:
       allow_downtime:
         description: Let guests stay that cannot move.
         type: bool
+      ignore_services:
+        description: Let members of a service be down together.
+        type: bool
       wait_seconds:
         description: The time to wait for a gate.
         type: int
@@ -116,6 +119,7 @@ MAINTENANCE = {
     "restart_containers": {"type": "bool"},
     "with_local_disks": {"type": "bool"},
     "allow_downtime": {"type": "bool"},
+    "ignore_services": {"type": "bool"},
     "wait_seconds": {"type": "int"},
     "migration_timeout_seconds": {"type": "int"},
 }
