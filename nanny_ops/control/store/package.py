@@ -4,11 +4,13 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from sqlalchemy import Integer, case, cast, delete, func, insert, select, update
+from sqlalchemy import Integer, Select, case, cast, delete, func, insert, select, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox_tables import guests
 from nanny_ops.control.store.tables import agents, packages
+
+_IS_PENDING = (packages.c.installed != packages.c.candidate) & (packages.c.installed != "")
 
 
 @dataclass(frozen=True)
@@ -120,6 +122,49 @@ def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
 
     An existing guest is included even if only a revoked agent reported it, since it may still have the package.
     """
+    columns = ("name", "installed", "candidate", "security", "target", "agent_id", "operation_id", "seen_at")
+    chosen = packages.c.team_id.in_(teams)
+    for column in ("name", "target", "agent_id", "security"):
+        if (value := getattr(wanted, column)) is not None:
+            chosen &= packages.c[column] == value
+    if wanted.pending is not None:
+        chosen &= _IS_PENDING if wanted.pending else ~_IS_PENDING
+    query = _on_machines(
+        *(packages.c[column] for column in columns),
+        agents.c.hostname,
+        agents.c.last_seen,
+        agents.c.status,
+        guests.c.id.label("guest_id"),
+        guests.c.name.label("guest_name"),
+        guests.c.vmid,
+    )
+    rows = tx.connection.execute(query.where(chosen).order_by(agents.c.hostname, packages.c.target, agents.c.id))
+    return list(map(Sighting._make, rows.all()))
+
+
+class Demand(NamedTuple):
+    """A package and how many wait for it; ``security`` is true if it is for one of them, None if one cannot tell."""
+
+    name: str
+    security: bool | None
+    guests: int
+    hosts: int
+
+
+def demand(tx: Tx, teams: Collection[str]) -> list[Demand]:
+    """Return the packages that are pending among :func:`sightings`: security updates first, then the most wanted."""
+    rating = func.max(case((packages.c.security.is_(True), 2), (packages.c.security.is_(None), 1), else_=0))
+    hosts = func.count(case((packages.c.target == "host", 1)))
+    query = _on_machines(packages.c.name, rating, func.count(), hosts).group_by(packages.c.name)
+    rows = tx.connection.execute(query.where(packages.c.team_id.in_(teams) & _IS_PENDING)).all()
+    return [
+        Demand(name, (False, None, True)[rank], total - on_hosts, on_hosts)
+        for name, rank, total, on_hosts in sorted(rows, key=lambda row: (-row[1], -row[2], row[0]))
+    ]
+
+
+def _on_machines(*columns: Any) -> Select[Any]:
+    """Select from packages with their agents and guests."""
     # The VMID is extracted from the target, so that the guest is found by its index.
     vmid = case(
         *(
@@ -129,32 +174,9 @@ def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
     )
     is_guest = (guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id)) & (guests.c.vmid == vmid)
     is_guest &= packages.c.target.startswith(guests.c.kind)
-    columns = ("name", "installed", "candidate", "security", "target", "agent_id", "operation_id", "seen_at")
     there = (agents.c.status != "revoked") | guests.c.id.is_not(None)
-    chosen = packages.c.team_id.in_(teams) & there & guests.c.gone_at.is_(None)
-    for column in ("name", "target", "agent_id", "security"):
-        if (value := getattr(wanted, column)) is not None:
-            chosen &= packages.c[column] == value
-    if wanted.pending is not None:
-        is_pending = (packages.c.installed != packages.c.candidate) & (packages.c.installed != "")
-        chosen &= is_pending if wanted.pending else ~is_pending
-    query = (
-        select(
-            *(packages.c[column] for column in columns),
-            agents.c.hostname,
-            agents.c.last_seen,
-            agents.c.status,
-            guests.c.id.label("guest_id"),
-            guests.c.name.label("guest_name"),
-            guests.c.vmid,
-        )
-        .select_from(packages)
-        .join(agents, agents.c.id == packages.c.agent_id)
-        .outerjoin(guests, is_guest)
-        .where(chosen)
-        .order_by(agents.c.hostname, packages.c.target, agents.c.id)
-    )
-    return list(map(Sighting._make, tx.connection.execute(query).all()))
+    joined = packages.join(agents, agents.c.id == packages.c.agent_id).outerjoin(guests, is_guest)
+    return select(*columns).select_from(joined).where(there & guests.c.gone_at.is_(None))
 
 
 def _chunks(names: list[str]) -> list[list[str]]:
