@@ -15,11 +15,9 @@ from nanny_ops.cli.table import printable, shortened
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
 from nanny_ops.protocol.operation import ENDED
-from nanny_ops.protocol.progress import Meter
+from nanny_ops.protocol.progress import FOR_PROGRAMS, Meter
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
-#: Prefixes of the machine-readable lines that scripts print: notes, and the package list.
-FOR_PROGRAMS = ("nanny-note {", '[{"name":', "[]")
 #: Maximum characters kept of an unfinished line, maximum bars shown for a batch, and the shell's exit code for Ctrl-C.
 LONGEST_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
 Stream = Callable[[Callable[[str, float], None]], Iterable[tuple[str, dict[str, Any]]]]

@@ -13,6 +13,8 @@ _BEHIND = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Downgrad
 SCRIPT, RUNNING = "script", "running"
 #: Characters of a line that are searched for a package count.
 LONGEST = 4096
+#: Prefixes of the machine-readable lines that scripts print: notes, and the package list.
+FOR_PROGRAMS = ("nanny-note {", '[{"name":', "[]")
 
 
 class Meter:
