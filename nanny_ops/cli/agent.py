@@ -63,7 +63,7 @@ def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
         "enrolled": agent.get("enrolled_at"),
         "can do": agent.get("features"),
         "policy": allowed(agent.get("policy")),
-        "resting": rest(agent),
+        "resting": describe_pause(agent),
     }
 
 
@@ -77,7 +77,7 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     return [f"file: {policy['file'] or 'none'}", *(f"only {word}" for word in words), signed]
 
 
-def rest(agent: Mapping[str, Any]) -> str:
+def describe_pause(agent: Mapping[str, Any]) -> str:
     """Describe why and until when an agent's node is paused, and how to resume it; empty if it is not paused."""
     resting = agent.get("resting")
     if not resting:

@@ -68,7 +68,7 @@ def verify(
     _refuse_nothing(settings.data_dir, bool(settings.database_url.get_secret_value()))
     database = open_database(settings)
     try:
-        if not database.read_now(store.is_there):
+        if not database.read_now(store.has_table):
             raise SettingsError("This database has no audit log yet; run 'nanny-ops db upgrade'.")
         found = database.read_now(lambda tx: store.verify(tx, after))
         known = not contains or database.read_now(lambda tx: store.has_hash(tx, contains.strip().lower()))

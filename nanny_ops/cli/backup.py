@@ -20,7 +20,7 @@ from nanny_ops.protocol.clock import stamp
 #: Seconds for PostgreSQL's own programs.
 DEADLINE = 7200.0
 #: Also drop what a newer release has added: it would reference the replaced tables and break its next upgrade.
-ALL_GOES = """SET client_min_messages = warning; DO $$ DECLARE found text; BEGIN
+DROP_ALL = """SET client_min_messages = warning; DO $$ DECLARE found text; BEGIN
 FOR found IN SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND relispartition IS FALSE
     AND relnamespace = current_schema()::regnamespace AND relowner = current_user::regrole
 LOOP EXECUTE 'DROP TABLE ' || found || ' CASCADE'; END LOOP;
@@ -118,7 +118,7 @@ def _restore_postgres(settings: Settings, dump: Path, *, force: bool) -> None:
     script = dump.with_name("postgresql.sql")
     _postgres(settings, ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)])
     whole = ["--no-psqlrc", "--quiet", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
-    _postgres(settings, ["psql", *whole, f"--command={ALL_GOES}", f"--file={script}"])
+    _postgres(settings, ["psql", *whole, f"--command={DROP_ALL}", f"--file={script}"])
 
 
 def _restore_data(data_dir: Path, tree: Path) -> None:

@@ -43,7 +43,7 @@ def make(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be created.")] = False,
 ) -> None:
     """Create the CA and the certificate if they are missing, expire within a month or have other names."""
-    made = Shelf(directory, group).renew(name or [], now(), dry_run=dry_run)
+    made = CertificateDirectory(directory, group).renew(name or [], now(), dry_run=dry_run)
     typer.echo("\n".join(made) or "Nothing to do.")
     if made and restart and not dry_run:
         done = run(["systemctl", "try-restart", restart], timeout=RESTART_DEADLINE)
@@ -70,7 +70,7 @@ def show(
 
 
 @dataclass(frozen=True)
-class Shelf:
+class CertificateDirectory:
     """A directory with an authority (``ca.pem``, ``ca-key.pem``) and its certificate (``cert.pem``, ``key.pem``)."""
 
     directory: Path

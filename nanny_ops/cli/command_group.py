@@ -17,7 +17,7 @@ from nanny_ops.cli.table import VIEW, View
 SCREEN = 24
 WIDE, WHOLE = "--wide", "--help-all"
 #: Options that choose how rows are shown, not which.
-MANNER = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
+DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
 #: Flags that widen a list, by their names on the command line.
 WIDER = frozenset({"--all", "--gone"})
 #: What a list contains, if that is not the plural of its noun.
@@ -125,7 +125,9 @@ def nothing(ctx: Any) -> str:
 
     path = ctx.command_path
     what = MANY.get(path) or f"{path.split()[-2].replace('-', ' ')}s"
-    chosen = [param for param in ctx.command.params if param.param_type_name == "option" and param.name not in MANNER]
+    chosen = [
+        param for param in ctx.command.params if param.param_type_name == "option" and param.name not in DISPLAY_OPTIONS
+    ]
     typed = [parameter for parameter in chosen if _is_typed(ctx, parameter.name)]
     filters = " ".join(_typed(parameter, ctx.params.get(parameter.name)) for parameter in typed)
     sentences = [f"No {what} found{' with ' + filters if filters else ''}."]

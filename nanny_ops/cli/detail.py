@@ -25,7 +25,7 @@ def show_detail(row: Mapping[str, Any], *, as_json: bool) -> None:
         show_one(row, as_json=True)
         return
     own = {key: value for key, value in row.items() if key not in APART}
-    fields = {CALLED.get(key, key): _written(key, value) for key, value in own.items() if not _is_said(row, key)}
+    fields = {CALLED.get(key, key): _written(key, value) for key, value in own.items() if not _is_redundant(row, key)}
     show_one(fields, as_json=False)
     _section("Usage", _usage(row.get("usage") or {}))
     _reported({key: value for key, value in (row.get("reported") or {}).items() if key not in row})
@@ -68,7 +68,7 @@ def _written(key: str, value: Any) -> Any:
     return percent(value) if key == "used_fraction" else value
 
 
-def _is_said(row: Mapping[str, Any], key: str) -> bool:
+def _is_redundant(row: Mapping[str, Any], key: str) -> bool:
     """Return whether another field shows the same information."""
     return key == "last_status" and row[key] == row.get("status")
 

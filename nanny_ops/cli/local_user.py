@@ -30,11 +30,11 @@ class LocalUsers:
         """Open the database, migrated first."""
         self.settings = load(os.environ, {})
         self._database = open_database(self.settings)
-        typist = CALLER.set(_typist())
+        previous = CALLER.set(_local_caller())
         try:
             prepare(self._database)
         finally:
-            CALLER.reset(typist)
+            CALLER.reset(previous)
         return self
 
     def __exit__(
@@ -101,11 +101,11 @@ class LocalUsers:
 
     def within(self, run: Callable[[Tx], T]) -> T:
         """Run a function in the store on behalf of the local user."""
-        typist = CALLER.set(_typist())
+        previous = CALLER.set(_local_caller())
         try:
             return self._database.write_now(run)
         finally:
-            CALLER.reset(typist)
+            CALLER.reset(previous)
 
 
 def add_token(email: str, body: Mapping[str, Any]) -> dict[str, Any]:
@@ -127,5 +127,5 @@ def _add_token(tx: Tx, email: str, request: TokenRequest) -> dict[str, Any]:
     return asdict(tokens.issued(tokens.add(tx, session.as_person(tx, user), request, at), at))
 
 
-def _typist() -> Caller:
+def _local_caller() -> Caller:
     return Caller("local", f"uid-{os.getuid()}", os.environ.get("SUDO_USER", ""))

@@ -63,7 +63,7 @@ def _anchors(address: str, ca_file: Path | None, fingerprint: str, *, trust: boo
         return trusted_ca.find(os.environ, address)
     if not address.startswith("https:"):
         raise SettingsError(f"{address} has no certificate to trust; --trust and --fingerprint are for https.")
-    shown = trusted_ca.look(address)
+    shown = trusted_ca.fetch_certificate(address)
     if fingerprint:
         if fingerprint.replace(":", "").strip().lower() != shown.sha256:
             raise SettingsError(

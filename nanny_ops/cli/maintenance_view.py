@@ -8,7 +8,7 @@ import typer
 
 from nanny_ops.cli.exit_code import FAILED, INTERRUPTED
 from nanny_ops.cli.table import Column, age, show, show_one
-from nanny_ops.cli.value_format import lasting, printable
+from nanny_ops.cli.value_format import format_duration, printable
 from nanny_ops.client import Client
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceNode
 
@@ -111,7 +111,7 @@ def _node_row(found: Maintenance, node: MaintenanceNode) -> dict[str, Any]:
         "packages": node.package_count,
         "reboot": "done" if node.rebooted else reboot,
         "gates": f"closed: {closed}" if closed else "ok" if node.gates else "unknown",
-        "estimate": lasting(node.estimate_seconds) if _is_plan(found) and node.estimate_seconds else "",
+        "estimate": format_duration(node.estimate_seconds) if _is_plan(found) and node.estimate_seconds else "",
         "note": "" if node.reason.startswith("Gate ") else node.reason,
     }
 

@@ -72,7 +72,7 @@ log = logging.getLogger(__name__)
 MOST_IPS, MOST_LETTERS = 256, 255
 
 #: Commands that, run by root, use the secrets that systemd passes to the daemon.
-LIKE_THE_DAEMON = frozenset({"collect", "status"})
+USE_DAEMON_SECRETS = frozenset({"collect", "status"})
 #: Directories of units, installed by a package or by hand.
 UNITS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 
@@ -143,7 +143,7 @@ def _run(arguments: list[str], environ: Mapping[str, str]) -> int:
     options = _parse(arguments)
     names = {"config", *(row.name for row in SETTINGS)}
     flags = {name: value for name, value in vars(options).items() if name in names and value is not None}
-    if options.command in LIKE_THE_DAEMON and os.access(CREDENTIAL_STORE, os.R_OK):
+    if options.command in USE_DAEMON_SECRETS and os.access(CREDENTIAL_STORE, os.R_OK):
         environ = {CREDENTIALS_ENV: str(CREDENTIAL_STORE), **environ}
     settings = load(flags, environ, needs_url=options.command not in {"diagnose", "policy", "trust"})
     _log_to_stderr(settings.log_level if options.command == "run" else "warning")
@@ -199,7 +199,7 @@ def _obtain(
     return tokens
 
 
-def _obtain_unasked(settings: Settings, dependencies: Dependencies) -> None:
+def _register_unattended(settings: Settings, dependencies: Dependencies) -> None:
     """Register a machine that has no identity yet, but a token that allows one."""
     store = TokenStore(settings.token_path)
     try:
@@ -279,7 +279,7 @@ def _serve(settings: Settings, dependencies: Dependencies, options: argparse.Nam
         notify=partial(readiness.notify, environ=os.environ),
         watchdog=readiness.watchdog(os.environ, os.getpid()),
     )
-    _obtain_unasked(settings, effective)
+    _register_unattended(settings, effective)
     asyncio.run(run_until_signal(settings, effective))
     return 0
 

@@ -13,7 +13,7 @@ from nanny_ops.machine.update_verbs import UpdatePhase
 from nanny_ops.machine.versions import Versions, found, running
 
 #: Exit code that makes systemd start the agent again (EX_TEMPFAIL of sysexits.h).
-AGAIN = 75
+RESTART_EXIT_CODE = 75
 
 
 @dataclass
@@ -41,7 +41,7 @@ class Restart:
             sys.stdout.flush()
             starter = str(self.versions.prefix / trial.START)
             os.execv(starter, [starter, *sys.argv[1:]])  # noqa: S606  no shell: the starter that root wrote
-        return AGAIN
+        return RESTART_EXIT_CODE
 
     def _on_trial(self) -> bool:
         """Return whether a failed start must be retried, whatever the error: it may be this version's fault."""

@@ -13,7 +13,7 @@ from nanny_ops.cli.choice import OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Followed, Live, follow
-from nanny_ops.cli.patch_run import aim
+from nanny_ops.cli.patch_run import resolve_target
 from nanny_ops.cli.short_id import completing, whole_id
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 from nanny_ops.cli.target_name import Places
@@ -63,7 +63,7 @@ def run(
     if not (host or guest):
         raise SettingsError("Name the HOST, or a guest with --guest.")
     with connect() as client:
-        agent_id, vmid = aim(client, host, guest)
+        agent_id, vmid = resolve_target(client, host, guest)
         request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}
         placed = client.place_order(kind, request, key=str(uuid.uuid4()))
         if watch:

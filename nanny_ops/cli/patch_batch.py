@@ -37,7 +37,7 @@ TARGETS: dict[str, Column] = {
 }
 SKIPPED: dict[str, Column] = {"target": "where", "node": Extra("node"), "why": "why", "reason": "reason"}
 #: Exit codes: an order did not succeed; no target matches.
-UNWELL, EMPTY = 1, 4
+UNSUCCESSFUL, EMPTY = 1, 4
 Key = Annotated[str, whole_id("BATCH", "patch-batches")]
 
 
@@ -47,7 +47,7 @@ def list_batches(as_json: AsJson = False, limit: Limit = 50) -> None:
     with connect() as client:
         found = [asdict(batch) for batch in client.batches(limit)]
     for row in () if as_json else found:
-        row["mode"], row["came_to"] = row["order"]["mode"], came_to(row["summary"])
+        row["mode"], row["came_to"] = row["order"]["mode"], format_counts(row["summary"])
     show(found, COLUMNS, as_json=as_json)
 
 
@@ -74,7 +74,7 @@ def cancel(batch: Key, as_json: AsJson = False) -> None:
     if as_json:
         show_one(asdict(found), as_json=True)
     else:
-        typer.echo(f"{found.id} is {found.state}: {came_to(found.summary)}.")
+        typer.echo(f"{found.id} is {found.state}: {format_counts(found.summary)}.")
 
 
 def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
@@ -89,7 +89,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
             "state": None if batch.dry else batch.state,
             "orders": batch.placed,
             "left out": batch.left_out,
-            "came to": came_to(batch.summary),
+            "came to": format_counts(batch.summary),
             "waiting": batch.waiting,
             "ordered": f"{moment(batch.created_at)} UTC",
         },
@@ -98,13 +98,13 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
     if batch.targets:
         print()
         rows = [
-            {**asdict(target), "where": called(target), "state": target.outcome or target.status}
+            {**asdict(target), "where": display_name(target), "state": target.outcome or target.status}
             for target in batch.targets
         ]
         show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
     if batch.skipped:
         print()
-        left = [{**asdict(target), "where": called(target)} for target in batch.skipped]
+        left = [{**asdict(target), "where": display_name(target)} for target in batch.skipped]
         show(left, SKIPPED, as_json=False, title="Left out")
 
 
@@ -113,7 +113,9 @@ def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
 
     The exit code is 1 if an order did not succeed.
     """
-    orders = {target.operation_id: Followed(called(target), Meter(planned(batch.order))) for target in batch.targets}
+    orders = {
+        target.operation_id: Followed(display_name(target), Meter(planned(batch.order))) for target in batch.targets
+    }
     live = Live(orders, as_json=as_json)
     again, cancel = f"nanny-ops patch watch {batch.id}", f"nanny-ops patch batch cancel {batch.id}"
     follow(client, "patch-batches", batch.id, live, again=again, cancel=cancel)
@@ -124,14 +126,14 @@ def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
     else:
         show_batch(ended, as_json=False)
     if any(target.outcome not in set(GOOD) for target in ended.targets):
-        raise typer.Exit(UNWELL)
+        raise typer.Exit(UNSUCCESSFUL)
 
 
-def called(target: BatchTarget | Skipped) -> str:
+def display_name(target: BatchTarget | Skipped) -> str:
     """Return a target's display name: ``101 web1``, or a host's name."""
     return f"{target.target.partition(':')[2]} {target.name or ''}".strip() or target.node or target.target
 
 
-def came_to(summary: dict[str, int]) -> str:
+def format_counts(summary: dict[str, int]) -> str:
     """Format the counts by outcome."""
     return ", ".join(f"{number} {word}" for word, number in summary.items())

@@ -239,7 +239,7 @@ def _less(typed: Typed) -> dict[str, Any]:
 def _run_one(typed: Typed, guest: str, order: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
-        agent_id, vmid = aim(client, agent, guest)
+        agent_id, vmid = resolve_target(client, agent, guest)
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json).for_order(operation.id, guest or agent)
@@ -269,7 +269,7 @@ def _run_many(typed: Typed, body: dict[str, Any]) -> None:
         raise typer.Exit(EMPTY)
 
 
-def aim(client: Client, agent: str, guest: str) -> tuple[str, str]:
+def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
     if agent:
         return agents.find(client, agent)["agent_id"], guest

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import typer
 
 from nanny_ops.cli.exit_code import DONE, INTERRUPTED, NOTHING_FITS
-from nanny_ops.cli.patch_batch import called, show_batch
+from nanny_ops.cli.patch_batch import display_name, show_batch
 from nanny_ops.cli.patch_view import show_order
 from nanny_ops.cli.value_format import printable
 from nanny_ops.client import Client
@@ -66,9 +66,9 @@ class Waiter:
             for item in batch.targets:
                 outcome, key = item.outcome or "unknown", item.operation_id
                 code = code_of(self.client.patch(key)) if outcome == "expired" else CODES.get(outcome, FAILED)
-                codes.append(self._report(code, f"{called(item)}: {outcome}: {item.reason} ({key})"))
+                codes.append(self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})"))
         for left in batch.skipped:
-            line = f"{called(left)}: {left.why}: {left.reason}"
+            line = f"{display_name(left)}: {left.why}: {left.reason}"
             codes.append(self._report(SKIP_CODES.get(left.why, DONE), line))
         if not batch.placed and not any(codes):
             codes.append(self._report(NOTHING_FITS, "No target matches the selection."))

@@ -12,7 +12,7 @@ from nanny_ops.cli.choice import OrderOutcome, OrderStatus
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.order import follow_order, show_orders, show_status
-from nanny_ops.cli.patch_run import aim
+from nanny_ops.cli.patch_run import resolve_target
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.table import AsJson, Limit, moment, show_one
 from nanny_ops.cli.target_name import Places
@@ -54,7 +54,7 @@ def run(
     if host and agent and host != agent:
         raise SettingsError("HOST and --agent name two agents.")
     with connect() as client:
-        agent_id, vmid = aim(client, host or agent, guest)
+        agent_id, vmid = resolve_target(client, host or agent, guest)
         body: dict[str, Any] = {
             "agent_id": agent_id,
             "vmid": vmid,

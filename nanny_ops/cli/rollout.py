@@ -10,7 +10,7 @@ from nanny_ops.cli import exit_code, prompt, rollout_view
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.patch_batch import came_to
+from nanny_ops.cli.patch_batch import format_counts
 from nanny_ops.cli.rollout_terms import PANEL, to_terms, with_terms
 from nanny_ops.cli.short_id import whole_id
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show
@@ -23,7 +23,7 @@ COLUMNS: dict[str, Column] = {
     "rollout": "id",
     "name": "name",
     "state": "state",
-    "targets": ("counts", came_to),
+    "targets": ("counts", format_counts),
     "created": ("created_at", age),
 }
 ACTIONS: dict[RolloutAction, str] = {

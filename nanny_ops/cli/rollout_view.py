@@ -9,9 +9,9 @@ from typing import Any
 import typer
 
 from nanny_ops.cli import exit_code
-from nanny_ops.cli.patch_batch import SKIPPED, came_to
+from nanny_ops.cli.patch_batch import SKIPPED, format_counts
 from nanny_ops.cli.table import Column, Extra, age, moment, printable, shortened, show, show_one
-from nanny_ops.cli.value_format import lasting
+from nanny_ops.cli.value_format import format_duration
 from nanny_ops.client import Client
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
@@ -37,7 +37,7 @@ RINGS: dict[str, Column] = {
     "ring": "name",
     "state": "state",
     "may fail": "error_budget",
-    "targets": ("counts", came_to),
+    "targets": ("counts", format_counts),
 }
 TARGETS: dict[str, Column] = {
     "target": "where",
@@ -59,7 +59,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
         return
     targets = [target for ring in plan.rings for target in ring.targets]
     for ring in plan.rings:
-        bake = f", bakes {lasting(ring.bake_seconds)}" if ring.bake_seconds else ""
+        bake = f", bakes {format_duration(ring.bake_seconds)}" if ring.bake_seconds else ""
         accept = "".join(f", accepts {outcome}" for outcome in ring.accept)
         title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{accept}{bake}"
         _section(title, [_planned(target) for target in ring.targets], PLANNED)
@@ -74,7 +74,9 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
         "targets": len(targets),
         "reboots": f"{reboots['yes']} expected" + (f", {reboots['unknown']} unknown" if reboots["unknown"] else ""),
         "window": plan.request.window or plan.request.until,
-        "estimated end": f"{moment(end)} UTC ({lasting(plan.estimate_seconds)})" if end else "none in the next windows",
+        "estimated end": f"{moment(end)} UTC ({format_duration(plan.estimate_seconds)})"
+        if end
+        else "none in the next windows",
     }
     show_one(summary, as_json=False)
 
@@ -149,7 +151,8 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
         "count": "unknown" if target.packages is None else len(target.packages),
         "age": age(target.dry_run_at) or "never",
         "protection": target.protection + ("?" if target.protection_gap and target.protection != "none" else ""),
-        "estimate": lasting(target.estimate_seconds) + (" (default)" if target.estimate_source == "default" else ""),
+        "estimate": format_duration(target.estimate_seconds)
+        + (" (default)" if target.estimate_source == "default" else ""),
     }
 
 

@@ -71,7 +71,7 @@ def origin(url: str) -> str:
     return f"{parts.scheme}://{parts.hostname}:{parts.port or (443 if parts.scheme == 'https' else 80)}"
 
 
-def look(url: str) -> Shown:
+def fetch_certificate(url: str) -> Shown:
     """Return the certificate of the server at an https address, without verifying it. Raises Unreachable."""
     parts = urlsplit(url)
     unverified = ssl.create_default_context()

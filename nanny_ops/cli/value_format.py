@@ -47,7 +47,7 @@ def printable(text: str) -> str:
     return "".join(sign if sign.isprintable() or sign in "\n\t" else "\N{REPLACEMENT CHARACTER}" for sign in text)
 
 
-def lasting(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration in its two largest units: ``3 d 4 h``."""
     left, words = int(seconds), []
     for length, unit in ((86_400, "d"), (3600, "h"), (60, "min"), (1, "s")):
@@ -74,5 +74,5 @@ BY_KEY: dict[str, Callable[[float], str]] = {
     ),
     **dict.fromkeys(("memory_mb", "swap_mb"), _mebibytes),
     **dict.fromkeys(("expires", "last_sync", "next_sync", "time", "starttime", "endtime"), _instant),
-    **dict.fromkeys(("uptime", "timeout_seconds", "freshness_seconds", "age_seconds"), lasting),
+    **dict.fromkeys(("uptime", "timeout_seconds", "freshness_seconds", "age_seconds"), format_duration),
 }

@@ -8,7 +8,7 @@ from typing import Any
 
 from nanny_ops.cli.list_follower import Rows, follow
 from nanny_ops.cli.table import show, show_one
-from nanny_ops.cli.value_format import lasting, printable
+from nanny_ops.cli.value_format import format_duration, printable
 from nanny_ops.protocol.window import CalendarSource, Occurrence, Window, WindowPreview
 
 
@@ -34,7 +34,7 @@ def to_row(window: Window) -> dict[str, Any]:
     return {
         "window": window.name,
         "starts": _calendar(window.calendar) if window.calendar else window.cron or window.rrule or window.at,
-        "duration": lasting(window.duration_seconds) if window.duration_seconds else "of each event",
+        "duration": format_duration(window.duration_seconds) if window.duration_seconds else "of each event",
         "zone": window.time_zone,
         "open": period(window.current),
         "next": period(window.next) or "never",
@@ -45,7 +45,7 @@ def show_window(window: Window, *, as_json: bool) -> None:
     """Print a window, and its warnings on stderr."""
     blackouts = window.blackouts
     more = {
-        "jitter": lasting(window.jitter_seconds) if window.jitter_seconds else "",
+        "jitter": format_duration(window.jitter_seconds) if window.jitter_seconds else "",
         "blackouts": [
             *(f"{dates.start}{dates.end and '..'}{dates.end} {dates.reason}".strip() for dates in blackouts.dates),
             *(f"holidays in {code}" for code in blackouts.holidays),

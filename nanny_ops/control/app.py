@@ -176,7 +176,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
         await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
         state.database.start()
         await runtime_setting.refresh(state.database, state.settings)
-        state.bus.listen(state.sessions.doubt)
+        state.bus.listen(state.sessions.recheck)
         await state.streams.start()
         runner.start()
     except Exception as error:

@@ -38,7 +38,7 @@ APART = 0.1
 #: Seconds between two sweeps for old and abandoned runs.
 SWEEP = 600.0
 #: Time for a supervisor to start, maximum attempts to start it, and time for it to exit when asked to.
-BIRTH, TRIES, GRACE = timedelta(seconds=30), 3, timedelta(seconds=60)
+START_TIMEOUT, TRIES, GRACE = timedelta(seconds=30), 3, timedelta(seconds=60)
 LOST = "Its process is gone and left no result; its events show what it did until then. It is never run again."
 
 
@@ -230,7 +230,7 @@ class PlaybookRunner:
 
     async def _revive(self, run: Operation, watched: Watched) -> bool:
         """Restart the supervisor of a run that has not begun; the run begins only once, however often this is done."""
-        if watched.started is not None and self.clock() - watched.started < BIRTH:
+        if watched.started is not None and self.clock() - watched.started < START_TIMEOUT:
             return True
         if watched.tries >= TRIES:
             await self._end(run, Ending(outcome=RunOutcome.REFUSED, reason="Its process ended before it began."))

@@ -37,7 +37,7 @@ class Child:
         """Return what it has written so far."""
         return self.log.read_text(errors="replace")
 
-    def await_words(self, pattern: str, deadline: float) -> str:
+    def await_line(self, pattern: str, deadline: float) -> str:
         """Return the first line that holds a text, within ``deadline`` seconds. Raises MachineError."""
         ends = time.monotonic() + deadline
         while time.monotonic() < ends:
@@ -71,7 +71,7 @@ class Child:
             self._process.wait(GRACE)
 
 
-class Nursery:
+class Children:
     """All child processes of the demo; they are ended in reverse order."""
 
     def __init__(self, logs: Path) -> None:
@@ -105,9 +105,9 @@ class Nursery:
 
 
 @contextlib.contextmanager
-def nursery(logs: Path) -> Iterator[Nursery]:
+def nursery(logs: Path) -> Iterator[Children]:
     """Keep children until the block ends."""
-    kept = Nursery(logs)
+    kept = Children(logs)
     try:
         yield kept
     finally:

@@ -40,7 +40,7 @@ class Form:
 
 
 #: Returns whether an option is a flag, or None if it does not exist.
-Look = Callable[[str, str], bool | None]
+OptionLookup = Callable[[str, str], bool | None]
 
 
 @dataclass(frozen=True)
@@ -61,12 +61,12 @@ class Grammar:
     program: str
     forms: Mapping[str, Form]
 
-    def parse(self, arguments: list[str], look: Look = lambda _command, _option: None) -> Call:
+    def parse(self, arguments: list[str], lookup: OptionLookup = lambda _command, _option: None) -> Call:
         """Parse a command line as the real program does. Raises Refused."""
         command, given = self._command(arguments)
         form = self.forms[command]
         cut = given.index("--") if "--" in given else len(given)
-        words, options = self._split(command, given[:cut], look)
+        words, options = self._split(command, given[:cut], lookup)
         rest, wanted = given[cut + 1 :], len(form.words)
         if form.rest:
             words, rest = words[:wanted], words[wanted:] + rest
@@ -90,7 +90,7 @@ class Grammar:
         message = f"unknown command '{self.program} {arguments[0]}'" if arguments else "no command specified"
         raise Refused(f"ERROR: {message}\nUSAGE: {self.program} <COMMAND> [ARGS] [OPTIONS]")
 
-    def _split(self, command: str, arguments: list[str], look: Look) -> tuple[list[str], dict[str, str]]:
+    def _split(self, command: str, arguments: list[str], lookup: OptionLookup) -> tuple[list[str], dict[str, str]]:
         words: list[str] = []
         options = dict(self.forms[command].options)
         queue = list(arguments)
@@ -100,17 +100,17 @@ class Grammar:
             if match is None:
                 words.append(word)
                 continue
-            flag = self._flag(command, match[1], look)
+            flag = self._flag(command, match[1], lookup)
             value = match[2] if match[2] is not None else self._value(match[1], queue, command, flag=flag)
             again = match[1] in options and match[1] in {"revert", "delete"}
             options[match[1]] = f"{options[match[1]]},{value}" if again else value
         return words, options
 
-    def _flag(self, command: str, name: str, look: Look) -> bool:
+    def _flag(self, command: str, name: str, lookup: OptionLookup) -> bool:
         form = self.forms[command]
         if name in form.options:
             return name in form.flags
-        found = look(command, name) if form.open_options else None
+        found = lookup(command, name) if form.open_options else None
         if found is None:
             raise Refused(self._with_usage(f"Unknown option: {name}\n400 unable to parse option", command))
         return found

@@ -24,7 +24,7 @@ import httpx
 from nanny_ops.diagnosis.catalogue.entry import entries
 from nanny_ops.errors import MachineError, NannyError
 from nanny_ops.lab import cleanup, demo_tour, lxc
-from nanny_ops.lab.child_process import Nursery, nursery, show
+from nanny_ops.lab.child_process import Children, nursery, show
 from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.fleet import LabPlan, draw_guests
 from nanny_ops.lab.image import cache_dir
@@ -77,7 +77,7 @@ class Demo:
 
     stage: Stage
     lab: Lab
-    children: Nursery
+    children: Children
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -161,7 +161,7 @@ def _add_containers(lab: Lab, image: "Future[Path] | None") -> None:
     lab.add_containers()
 
 
-def _control_plane(home: Path, programs: Path, children: Nursery, port: int, settings: Mapping[str, str]) -> Stage:
+def _control_plane(home: Path, programs: Path, children: Children, port: int, settings: Mapping[str, str]) -> Stage:
     password = secrets.token_urlsafe(12)
     environ = {**_clean(), **settings, "NANNY_DATA_DIR": str(home / "control")}
     secret = home / "password"
@@ -173,9 +173,9 @@ def _control_plane(home: Path, programs: Path, children: Nursery, port: int, set
     server = children.start(
         "control-plane", [str(programs / "nanny-ops"), "serve", "--port", str(_free(port))], environ
     )
-    line = server.await_words("nanny-ops listens on", PATIENCE)
+    line = server.await_line("nanny-ops listens on", PATIENCE)
     url = f"http://127.0.0.1:{line.split()[-1]}"
-    server.await_words("ready", PATIENCE)
+    server.await_line("ready", PATIENCE)
     http = httpx.Client(base_url=url, timeout=20)
     answer = http.post("/api/auth/login", json={"email": EMAIL, "password": password}).raise_for_status()
     token = answer.json()["access_token"]
@@ -190,7 +190,7 @@ def _introduce(lab: Lab) -> None:
     _say(f"The lab's Proxmox VE {lab.plan.version} is up: {len(lab.nodes)} nodes, {len(guests)} guests ({kinds})")
 
 
-def _enrol(stage: Stage, lab: Lab, children: Nursery) -> None:
+def _enrol(stage: Stage, lab: Lab, children: Children) -> None:
     """Bring one agent per node through the device flow and start it."""
     _say("Enrolling one agent per node by the device flow: a code is shown, the admin allows it")
     _allow_reading(lab)
@@ -204,7 +204,7 @@ def _enrol(stage: Stage, lab: Lab, children: Nursery) -> None:
         for name, environ in environs.items()
     }
     for name, child in polling.items():
-        child.await_words("The code is good", PATIENCE)
+        child.await_line("The code is good", PATIENCE)
         code = _user_code(child.said())
         stage.http.post("/api/auth", json={"action": "authorize", "user_code": code}).raise_for_status()
         print(f"     {name}: code {code} allowed", flush=True)
@@ -289,7 +289,7 @@ def _order(stage: Stage, vmid: int, mode: str) -> None:
         raise MachineError(f"the {mode} did not end well: {newest['status']}, {newest['outcome']}: {newest['reason']}")
 
 
-def _stay(stage: Stage, vmid: int, children: Nursery, tour: str) -> None:
+def _stay(stage: Stage, vmid: int, children: Children, tour: str) -> None:
     print(
         f"""
 The demo stays up until Ctrl-C. Try in another terminal:

@@ -16,7 +16,7 @@ from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.node import Node
 
 #: Seconds until a client that connects directly to the dropped port is cut off.
-SWALLOWED = 30.0
+DROP_TIMEOUT = 30.0
 #: Role of an agent whose privileges were removed.
 LESS = "LabAuditorWithLess"
 #: Status -> reason phrase that real Proxmox VE gives with it, for ``status=NNN``.
@@ -118,7 +118,7 @@ def _pveproxy_stopped(lab: Lab, fault: InjectedFault) -> None:
 def _port_dropped(lab: Lab, problem: InjectedFault) -> None:
     node = _node(lab, problem)
     node.dropped = True
-    lab.faults.add(Fault(Slow(SWALLOWED), fault.at(node.name)))
+    lab.faults.add(Fault(Slow(DROP_TIMEOUT), fault.at(node.name)))
     _kill(lab, node.name)
 
 

@@ -13,11 +13,11 @@ _FAST = Disk("/dev/nvme0n1", "nvme", 960 * GIB, "Lab NVMe 960", vendor="Lab", he
 _SLOW = Disk("/dev/sda", "hdd", 4000 * GIB, "Lab HDD 4000", vendor="Lab", health="PASSED", rpm=7200, used="LVM")
 
 
-def furnish(cluster: Cluster, seed: int, now: float) -> None:
+def populate(cluster: Cluster, seed: int, now: float) -> None:
     """Add all of it to a cluster with its guests; the same seed adds the same. ``now`` in seconds of the epoch."""
-    dice = random.Random(seed + 2)
+    rng = random.Random(seed + 2)
     for number, node in enumerate(cluster.nodes.values(), 1):
-        node.disks = _disks(dice, number)
+        node.disks = _disks(rng, number)
         node.zfs = (ZfsPool(size=node.disk, used=node.disk_used, disks=("nvme0n1p3", "nvme1n1p3")),)
     left_out = tuple(sorted(vmid for vmid in cluster.guests if vmid % LEFT_OUT == 0))
     cluster.backup_jobs["nightly"] = BackupJob("nightly", "02:30", exclude=left_out, comment="all but a few")
@@ -25,9 +25,9 @@ def furnish(cluster: Cluster, seed: int, now: float) -> None:
         _replicate(cluster, now)
 
 
-def _disks(dice: random.Random, number: int) -> tuple[Disk, ...]:
+def _disks(rng: random.Random, number: int) -> tuple[Disk, ...]:
     """Return two fast disks, of which one is nearly worn on every seventh node, and a slow one."""
-    wear = (dice.randint(60, 99), 4 if number % 7 == 0 else dice.randint(60, 99))
+    wear = (rng.randint(60, 99), 4 if number % 7 == 0 else rng.randint(60, 99))
     fast = [
         replace(
             _FAST,
@@ -38,7 +38,7 @@ def _disks(dice: random.Random, number: int) -> tuple[Disk, ...]:
         )
         for index, left in enumerate(wear)
     ]
-    moved = dice.choice((0, 0, 0, 8))
+    moved = rng.choice((0, 0, 0, 8))
     slow = replace(_SLOW, serial=f"LABH{number:04}", attributes=(("Reallocated_Sector_Ct", moved),))
     return (*fast, slow)
 

@@ -50,16 +50,16 @@ def containers_of(guests: int) -> int:
 
 def draw_nodes(plan: LabPlan, now: float) -> list[Node]:
     """Return the nodes, up for some days at ``now`` (seconds since the epoch)."""
-    dice = random.Random(plan.seed)
+    rng = random.Random(plan.seed)
     return [
         Node(
             name=f"pve{number}",
             nodeid=number,
             ip=f"{NODES}.{10 + number}",
-            cpus=dice.choice((8, 16, 32)),
-            memory=dice.choice((32, 64, 128)) * GIB,
-            load=round(dice.uniform(0.1, 3.0), 2),
-            booted=now - dice.randrange(86_400, 40 * 86_400),
+            cpus=rng.choice((8, 16, 32)),
+            memory=rng.choice((32, 64, 128)) * GIB,
+            load=round(rng.uniform(0.1, 3.0), 2),
+            booted=now - rng.randrange(86_400, 40 * 86_400),
         )
         for number in range(1, plan.nodes + 1)
     ]
@@ -67,12 +67,12 @@ def draw_nodes(plan: LabPlan, now: float) -> list[Node]:
 
 def draw_guests(plan: LabPlan) -> list[Guest]:
     """Return the guests, spread over the nodes; the first ``real`` containers are real."""
-    dice = random.Random(plan.seed + 1)
+    rng = random.Random(plan.seed + 1)
     containers = containers_of(plan.guests)
     first_machine = FIRST_MACHINE if containers <= 100 else FIRST_MACHINE_OF_MANY
-    guests = [_guest(dice, plan, index, FIRST_CONTAINER + index, machine=False) for index in range(containers)]
+    guests = [_guest(rng, plan, index, FIRST_CONTAINER + index, machine=False) for index in range(containers)]
     return guests + [
-        _guest(dice, plan, index, first_machine + index, machine=True) for index in range(plan.guests - containers)
+        _guest(rng, plan, index, first_machine + index, machine=True) for index in range(plan.guests - containers)
     ]
 
 
@@ -89,23 +89,23 @@ def container_address(index: int) -> str:
     return f"{MORE_CONTAINERS}::{FIRST_NUMBER + index:x}"
 
 
-def _guest(dice: random.Random, plan: LabPlan, index: int, vmid: int, *, machine: bool) -> Guest:
+def _guest(rng: random.Random, plan: LabPlan, index: int, vmid: int, *, machine: bool) -> Guest:
     role = ROLES[index % len(ROLES)]
-    last = dice.randrange(0x1000000)
+    last = rng.randrange(0x1000000)
     guest = draft(
         vmid,
         "qemu" if machine else "lxc",
         f"pve{index % plan.nodes + 1}",
         f"{role}{'-vm' if machine else ''}{index // len(ROLES) + 1}",
-        cores=dice.choice((1, 2, 4)),
-        memory=dice.choice((512, 1024, 2048)),
-        disk=dice.choice((4, 8, 16)),
-        tags=(role, dice.choice(TAGS)),
+        cores=rng.choice((1, 2, 4)),
+        memory=rng.choice((512, 1024, 2048)),
+        disk=rng.choice((4, 8, 16)),
+        tags=(role, rng.choice(TAGS)),
         address="" if machine else container_address(index),
         mac=f"BC:24:11:{last >> 16:02X}:{last >> 8 & 255:02X}:{last & 255:02X}",
         real=not machine and index < plan.real,
     )
-    if dice.random() < 0.5:
+    if rng.random() < 0.5:
         guest.conf["onboot"] = 1
     if not machine and plan.guests >= 12 and index == containers_of(plan.guests) - 1:
         guest.conf["template"] = 1

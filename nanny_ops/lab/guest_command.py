@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from nanny_ops.lab.command_line import Call, Grammar, Look
+from nanny_ops.lab.command_line import Call, Grammar, OptionLookup
 from nanny_ops.lab.lab_client import Declined, LabClient, TaskFailed
 
 #: Command -> method and path below the guest's.
@@ -26,10 +26,10 @@ CALLS = {
 _NAME_WIDTH, _TIME_WIDTH = 30, 23
 
 
-def look_in_schema(release: str, kind: str) -> Look:
+def schema_lookup(release: str, kind: str) -> OptionLookup:
     """Return a function that looks up a command's option in the schema: whether it exists, and whether it is a flag."""
 
-    def look(command: str, name: str) -> bool | None:
+    def lookup(command: str, name: str) -> bool | None:
         # Imported here: reading the schema takes longer than most commands.
         from nanny_ops.lab.pve.schema.parameter import specification
         from nanny_ops.lab.pve.schema.table import table
@@ -39,7 +39,7 @@ def look_in_schema(release: str, kind: str) -> Look:
         found = None if name in {"node", "vmid", "snapname", "target"} else specification(described.parameters, name)
         return None if found is None else found.get("type") == "boolean"
 
-    return look
+    return lookup
 
 
 def perform(grammar: Grammar, client: LabClient, kind: str, call: Call) -> None:
@@ -68,7 +68,7 @@ def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
         if call.command == "rollback":
             output = _rollback(client, path, call)
         else:
-            output = client.conduct(method, path + below.format(snapname=call.words[-1]), parameters)
+            output = client.run_task(method, path + below.format(snapname=call.words[-1]), parameters)
     except Declined as declined:
         if declined.errors:
             raise grammar.wrong_parameters(call.command, declined.errors) from declined
@@ -82,9 +82,9 @@ def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
 def _rollback(client: LabClient, path: str, call: Call) -> list[str]:
     """Roll back, and start the guest with a separate request: unlike the API the programs wait for that too."""
     parameters = {name: value for name, value in call.options.items() if name != "start"}
-    output = client.conduct("POST", f"{path}/snapshot/{call.words[1]}/rollback", parameters)
+    output = client.run_task("POST", f"{path}/snapshot/{call.words[1]}/rollback", parameters)
     if call.options.get("start") == "1":
-        output += client.conduct("POST", f"{path}/status/start")
+        output += client.run_task("POST", f"{path}/status/start")
     return output
 
 

@@ -19,7 +19,14 @@ COPY_DEADLINE = 600.0
 MOUNT_DEADLINE = 20.0
 DEBIAN_SUITES = {"stable", "oldstable", "testing", "sid", "unstable", "bullseye", "bookworm", "trixie", "forky"}
 #: Documentation and translations: a third of the size, and no test reads them.
-DEAD_WEIGHT = ("usr/share/doc", "usr/share/locale", "usr/share/man", "usr/share/info", "var/cache/apt", "var/log/apt")
+UNNEEDED_PATHS = (
+    "usr/share/doc",
+    "usr/share/locale",
+    "usr/share/man",
+    "usr/share/info",
+    "var/cache/apt",
+    "var/log/apt",
+)
 
 #: PID 1 of a lab container: reaps orphans, and ends everything on the signal that a shutdown sends.
 INIT = """#!/bin/sh
@@ -57,7 +64,7 @@ def debian_image(cache: Path, *, suite: str = SUITE, mirror: str = "") -> Path:
 
     ``mirror`` is by default the one that apt is configured with. Raises SettingsError, MachineError.
     """
-    recipe = hashlib.sha256(f"{suite}\n{INIT}\n{DEAD_WEIGHT}\n2".encode()).hexdigest()[:12]
+    recipe = hashlib.sha256(f"{suite}\n{INIT}\n{UNNEEDED_PATHS}\n2".encode()).hexdigest()[:12]
     return made_once(cache / f"debian-{suite}-{recipe}", lambda root: _build(root, suite, mirror))
 
 
@@ -181,7 +188,7 @@ def _sources(apt: Path) -> Iterator[tuple[str, set[str]]]:
 
 def _build(root: Path, suite: str, mirror: str) -> None:
     debootstrapped(root, suite, mirror)
-    for relative in DEAD_WEIGHT:
+    for relative in UNNEEDED_PATHS:
         shutil.rmtree(root / relative, ignore_errors=True)
         (root / relative).mkdir(parents=True)
     shutil.rmtree(root / "var/lib/apt/lists", ignore_errors=True)

@@ -16,7 +16,7 @@ from typing import Any, Self
 from nanny_ops.errors import SettingsError
 from nanny_ops.lab import cleanup, demo_guest, fault_injection, lab_client, lxc
 from nanny_ops.lab.apt_repository import AptRepository
-from nanny_ops.lab.fixtures import furnish
+from nanny_ops.lab.fixtures import populate
 from nanny_ops.lab.fleet import LabPlan, draw_guests, draw_nodes, stopped_at_first
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.lxc import Container
@@ -163,7 +163,7 @@ class Lab:
 
     def guest(self, vmid: int) -> Container | SimulatedGuest:
         """Return the backend of a container; its ``rootfs`` is the directory of its files."""
-        return self.power.hands(self.cluster.guests[vmid])
+        return self.power.backend(self.cluster.guests[vmid])
 
     def repository(self, vmid: int) -> AptRepository:
         """Return the apt repository inside a real container, to add packages to; run ``apt-get update`` there after."""
@@ -249,7 +249,7 @@ class Lab:
                 self.power.start(guest)
         if self.plan.real and self.whole:
             self.add_containers()
-        furnish(self.cluster, self.plan.seed, self.now())
+        populate(self.cluster, self.plan.seed, self.now())
 
     @property
     def address(self) -> str:
@@ -269,7 +269,7 @@ class Lab:
             self._restart_proxy(name)
             port = self.server.listen(self.faults.around(name, self.api.node(name)), context, self.address)
             self.nodes.append(LabNode(name, f"https://{self.address}:{port}", self._write_programs(name)))
-        self._open_door()
+        self._serve_programs()
 
     def _restart_proxy(self, name: str) -> None:
         """Reload a node's certificate from its files."""
@@ -277,7 +277,7 @@ class Lab:
         self.api.certificates[name] = description = self.authority.described(name)
         self.cluster.nodes[name].fingerprint = description[-1]["fingerprint"]
 
-    def _open_door(self) -> None:
+    def _serve_programs(self) -> None:
         """Serve the programs in the ``bin_dirs``: as root, on a separate port without faults."""
         password = self.access.users[ROOT].password = secrets.token_urlsafe(24)
         nodes = {name: self.api.node(name) for name in self.cluster.nodes}

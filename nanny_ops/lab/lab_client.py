@@ -83,7 +83,7 @@ class LabClient:
             self._ticket = {"Cookie": cookie, "CSRFPreventionToken": answer["CSRFPreventionToken"]}
         return self._send(method, path, parameters or {}, self._ticket)
 
-    def conduct(self, method: str, path: str, parameters: dict[str, Any] | None = None) -> list[str]:
+    def run_task(self, method: str, path: str, parameters: dict[str, Any] | None = None) -> list[str]:
         """Make a call, wait for the task that it begins, and return its output. Raises Declined, Refused."""
         data = self.ask(method, path, parameters)
         return self.finish(data) if isinstance(data, str) and data.startswith("UPID:") else []

@@ -106,7 +106,7 @@ class Container:
         else:
             copy_tree(self._layer, kept)
 
-    def bring_back(self, name: str) -> None:
+    def restore(self, name: str) -> None:
         """Restore the saved files of a stopped container. Raises MachineError."""
         if btrfs.is_subvolume(self.rootfs):
             btrfs.delete(self.rootfs)

@@ -4,7 +4,7 @@ import hashlib
 import shutil
 from pathlib import Path
 
-from nanny_ops.lab.image import DEAD_WEIGHT, debootstrapped, made_once
+from nanny_ops.lab.image import UNNEEDED_PATHS, debootstrapped, made_once
 
 #: What a machine has that the smallest Debian lacks: what nodes of Proxmox VE have, and what its guests have.
 PACKAGES = (
@@ -24,13 +24,13 @@ def machine_image(cache: Path, suite: str, *, mirror: str = "", more: tuple[str,
     MachineError.
     """
     packages = PACKAGES + more
-    recipe = hashlib.sha256(f"{suite}\n{packages}\n{DEAD_WEIGHT}\n{NETWORK}\n{OFF}\n1".encode()).hexdigest()[:12]
+    recipe = hashlib.sha256(f"{suite}\n{packages}\n{UNNEEDED_PATHS}\n{NETWORK}\n{OFF}\n1".encode()).hexdigest()[:12]
     return made_once(cache / f"machine-{suite}-{recipe}", lambda root: _build(root, suite, packages, mirror))
 
 
 def _build(root: Path, suite: str, packages: tuple[str, ...], mirror: str) -> None:
     debootstrapped(root, suite, mirror, packages)
-    for relative in (*DEAD_WEIGHT, "var/lib/apt/lists"):
+    for relative in (*UNNEEDED_PATHS, "var/lib/apt/lists"):
         shutil.rmtree(root / relative, ignore_errors=True)
         (root / relative).mkdir(parents=True)
     for relative in ("var/cache/apt/archives/partial", "var/lib/apt/lists/partial"):

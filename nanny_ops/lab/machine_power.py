@@ -16,14 +16,14 @@ CODE, GUEST_IMAGE, PLACE = "/srv/code", "/srv/guest", Path("/var/lib/lab")
 #: Runs the lab's code in a machine, with the one library that it needs there; no byte code is left beside it.
 BY_CODE = ("env", f"PYTHONPATH={CODE}:{PLACE}/python", f"PYTHONPYCACHEPREFIX={PLACE}/compiled", "python3")
 #: Seconds for a copy of the image, on cores that are busy.
-DEED_DEADLINE = 180.0
-_DEED = """
+ACTION_DEADLINE = 180.0
+_ACTION_SCRIPT = """
 import sys
 from pathlib import Path
 from nanny_ops.lab.lxc import Container
-name, deed, *words = sys.argv[1:]
+name, action, *words = sys.argv[1:]
 container = Container(name, Path("{path}"))
-container.create(Path(words[0]), words[1]) if deed == "create" else getattr(container, deed)(*words)
+container.create(Path(words[0]), words[1]) if action == "create" else getattr(container, action)(*words)
 """
 
 
@@ -52,9 +52,9 @@ class MachineContainer(Container):
         """Save its files. Raises MachineError."""
         self._do("keep", name)
 
-    def bring_back(self, name: str) -> None:
+    def restore(self, name: str) -> None:
         """Restore the saved files of a stopped container. Raises MachineError."""
-        self._do("bring_back", name)
+        self._do("restore", name)
 
     def drop(self, name: str) -> None:
         """Delete the saved files. Raises MachineError."""
@@ -75,8 +75,8 @@ class MachineContainer(Container):
             self._do("destroy")
 
     def _do(self, *words: str) -> None:
-        deed = _DEED.format(path=self.path)
-        self.machine.must(*BY_CODE, "-c", deed, self.name, *words, timeout=DEED_DEADLINE)
+        deed = _ACTION_SCRIPT.format(path=self.path)
+        self.machine.must(*BY_CODE, "-c", deed, self.name, *words, timeout=ACTION_DEADLINE)
 
     def _tool(self, program: str, *options: str, deadline: float = TOOL_DEADLINE) -> Done:
         return self.machine.run([program, "--lxcpath", str(self.path), "--name", self.name, *options], timeout=deadline)

@@ -13,7 +13,7 @@ PACKAGES = ("dnf", "dnf-plugins-core", "zypper", "pacman-package-manager", "rpm"
 #: Parts of dnf that want systemd, D-Bus or packages of an RPM distribution.
 OUT_OF_PLACE = ("local", "system_upgrade", "debuginfo-install", "copr")
 #: Documentation, translations and what apt keeps; no test reads them.
-DEAD_WEIGHT = ("usr/share/doc", "usr/share/locale", "usr/share/man", "var/cache/apt", "var/lib/apt/lists")
+UNNEEDED_PATHS = ("usr/share/doc", "usr/share/locale", "usr/share/man", "var/cache/apt", "var/lib/apt/lists")
 
 
 def manager_image(cache: Path, *, mirror: str = "") -> Path:
@@ -22,7 +22,9 @@ def manager_image(cache: Path, *, mirror: str = "") -> Path:
     ``mirror`` is by default the one that apt is configured with. Raises SettingsError, MachineError.
     """
     sources = "".join(inspect.getsource(module) for module in (sample_packages, rpm_repository, pacman_repository))
-    recipe = hashlib.sha256(f"{SUITE}{PACKAGES}{OUT_OF_PLACE}{DEAD_WEIGHT}{INIT}{sources}1".encode()).hexdigest()[:12]
+    recipe = hashlib.sha256(f"{SUITE}{PACKAGES}{OUT_OF_PLACE}{UNNEEDED_PATHS}{INIT}{sources}1".encode()).hexdigest()[
+        :12
+    ]
     return made_once(cache / f"managers-{SUITE}-{recipe}", lambda root: _build(root, mirror))
 
 
@@ -34,7 +36,7 @@ def fit_dnf(root: Path) -> None:
     (root / "etc/dnf/vars/releasever").write_text("1\n")  # dnf would read it from a package that Debian lacks
 
 
-def empty_anew(root: Path, folders: tuple[str, ...]) -> None:
+def empty_caches(root: Path, folders: tuple[str, ...]) -> None:
     """Empty the directories that package managers have filled; temporary ones stay world-writable."""
     for relative in folders:
         shutil.rmtree(root / relative, ignore_errors=True)
@@ -48,7 +50,7 @@ def _build(root: Path, mirror: str) -> None:
 
 
 def _prepare(root: Path) -> None:
-    for relative in DEAD_WEIGHT:
+    for relative in UNNEEDED_PATHS:
         shutil.rmtree(root / relative, ignore_errors=True)
         (root / relative).mkdir(parents=True)
     fit_dnf(root)
@@ -58,4 +60,4 @@ def _prepare(root: Path) -> None:
     init.chmod(0o755)
     rpm_repository.lay_rpm_repository(root)
     pacman_repository.lay_pacman_repository(root)
-    empty_anew(root, ("tmp", "var/tmp", "var/cache/dnf", "var/log"))
+    empty_caches(root, ("tmp", "var/tmp", "var/cache/dnf", "var/log"))

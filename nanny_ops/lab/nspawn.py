@@ -19,7 +19,7 @@ HIERARCHIES = ("/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified", "/sys/fs/cgro
 #: The exit code with which systemd-nspawn asks to be restarted under ``--keep-unit``.
 REBOOT = 133
 #: Seconds between two checks whether the parent is alive.
-LOOK = 0.3
+POLL_INTERVAL = 0.3
 #: Seconds until killed processes are gone from a group.
 CLEARING = 15.0
 
@@ -86,7 +86,7 @@ def _kill(pid: int) -> None:
         return
 
 
-def _conduct(parent: int, name: str, argv: list[str]) -> int:
+def _supervise(parent: int, name: str, argv: list[str]) -> int:
     """Run until it ends for good, or until the parent is gone.
 
     The machine's first process outlives a killed systemd-nspawn, but not the other way round.
@@ -97,7 +97,7 @@ def _conduct(parent: int, name: str, argv: list[str]) -> int:
             if os.getppid() != parent:
                 _kill(first_process(name) or process.pid)
             try:
-                process.wait(LOOK)
+                process.wait(POLL_INTERVAL)
             except subprocess.TimeoutExpired:
                 continue
         if process.returncode != REBOOT or os.getppid() != parent:
@@ -110,7 +110,7 @@ def main(arguments: list[str]) -> int:
     for group in groups(name):
         group.mkdir(exist_ok=True)
         (group / "cgroup.procs").write_text(str(os.getpid()))
-    return _conduct(int(parent), name, argv)
+    return _supervise(int(parent), name, argv)
 
 
 if __name__ == "__main__":

@@ -20,66 +20,68 @@ def lay_pacman_repository(root: Path) -> None:
     """Install the old packages in a root and offer the newer ones. Raises MachineError."""
     (root / "etc/pacman.conf").write_text(CONFIGURATION)
     (root / "var/lib/pacman").mkdir(parents=True, exist_ok=True)
-    old = [ware for ware in INSTALLED if ware.name != "nanny-stuck"]
+    old = [package for package in INSTALLED if package.name != "nanny-stuck"]
     write(root / OLD, old)
     offer(root, OFFERED)
     # No sandbox: a chroot on a build machine may have neither the user nor the kernel's part of it.
-    inside(root, "pacman", "-U", "--noconfirm", "--disable-sandbox", *(f"/{OLD}/{_filename(ware)}" for ware in old))
+    inside(
+        root, "pacman", "-U", "--noconfirm", "--disable-sandbox", *(f"/{OLD}/{_filename(package)}" for package in old)
+    )
 
 
-def offer(root: Path, wares: Iterable[SamplePackage]) -> None:
+def offer(root: Path, packages: Iterable[SamplePackage]) -> None:
     """Fill the repository with these packages."""
-    wares = tuple(wares)
-    write(root / OFFER, wares)
+    packages = tuple(packages)
+    write(root / OFFER, packages)
     entries = {}
-    for ware in wares:
-        data = (root / OFFER / _filename(ware)).read_bytes()
+    for package in packages:
+        data = (root / OFFER / _filename(package)).read_bytes()
         fields = {
-            "FILENAME": _filename(ware),
-            "NAME": ware.name,
-            "VERSION": f"{ware.version}-1",
+            "FILENAME": _filename(package),
+            "NAME": package.name,
+            "VERSION": f"{package.version}-1",
             "DESC": "of the lab",
             "CSIZE": str(len(data)),
             "ISIZE": "30",
             "SHA256SUM": hashlib.sha256(data).hexdigest(),
             "ARCH": "any",
-            **({"DEPENDS": "\n".join(_needs(ware))} if ware.needs else {}),
+            **({"DEPENDS": "\n".join(_needs(package))} if package.needs else {}),
         }
         text = "".join(f"%{key}%\n{value}\n\n" for key, value in fields.items())
-        entries[f"{ware.name}-{ware.version}-1/desc"] = text.encode()
+        entries[f"{package.name}-{package.version}-1/desc"] = text.encode()
     (root / OFFER / "lab.db").write_bytes(_archive(entries))
 
 
-def write(folder: Path, wares: Iterable[SamplePackage]) -> None:
+def write(folder: Path, packages: Iterable[SamplePackage]) -> None:
     """Write packages into a folder."""
     folder.mkdir(parents=True, exist_ok=True)
-    for ware in wares:
+    for package in packages:
         facts = [
-            ("pkgname", ware.name),
-            ("pkgbase", ware.name),
-            ("pkgver", f"{ware.version}-1"),
+            ("pkgname", package.name),
+            ("pkgbase", package.name),
+            ("pkgver", f"{package.version}-1"),
             ("pkgdesc", "of the lab"),
         ]
         facts += [("url", "https://example.com"), ("builddate", str(BUILT)), ("packager", "lab"), ("size", "30")]
         facts += [
             ("arch", "any"),
-            ("backup", f"etc/arch/{ware.name}.conf"),
-            *(("depend", need) for need in _needs(ware)),
+            ("backup", f"etc/arch/{package.name}.conf"),
+            *(("depend", need) for need in _needs(package)),
         ]
         files = {
             ".PKGINFO": "".join(f"{key} = {value}\n" for key, value in facts).encode(),
-            f"etc/arch/{ware.name}.conf": f"from {ware.version}\n".encode(),
-            f"usr/share/arch/{ware.name}": f"{ware.version}\n".encode(),
+            f"etc/arch/{package.name}.conf": f"from {package.version}\n".encode(),
+            f"usr/share/arch/{package.name}": f"{package.version}\n".encode(),
         }
-        (folder / _filename(ware)).write_bytes(_archive(files))
+        (folder / _filename(package)).write_bytes(_archive(files))
 
 
-def _filename(ware: SamplePackage) -> str:
-    return f"{ware.name}-{ware.version}-1-any.pkg.tar.gz"
+def _filename(package: SamplePackage) -> str:
+    return f"{package.name}-{package.version}-1-any.pkg.tar.gz"
 
 
-def _needs(ware: SamplePackage) -> list[str]:
-    return [need.replace(" ", "") for need in ware.needs]
+def _needs(package: SamplePackage) -> list[str]:
+    return [need.replace(" ", "") for need in package.needs]
 
 
 def _archive(files: Mapping[str, bytes]) -> bytes:

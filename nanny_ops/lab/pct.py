@@ -36,17 +36,17 @@ class Node:
             raise Refused(f"Configuration file '{relative}' does not exist", 2) from error
 
     @property
-    def door(self) -> "LabClient":
+    def client(self) -> "LabClient":
         """Return the client for the lab's process, which only some commands need."""
         from nanny_ops.lab.lab_client import LabClient
 
         return LabClient(self.directory, self.name)
 
-    def look(self, command: str, option: str) -> bool | None:
+    def lookup(self, command: str, option: str) -> bool | None:
         """Return whether a command has an option, and whether it is a flag."""
-        from nanny_ops.lab.guest_command import look_in_schema
+        from nanny_ops.lab.guest_command import schema_lookup
 
-        return look_in_schema(self.door.key.release, "lxc")(command, option)
+        return schema_lookup(self.client.key.release, "lxc")(command, option)
 
     def vmids(self) -> list[int]:
         """Return the ids of this node's containers in order."""
@@ -79,7 +79,7 @@ def perform(node: Node, call: Call) -> None:
     else:
         from nanny_ops.lab import guest_command
 
-        guest_command.perform(PCT, node.door, "lxc", call)
+        guest_command.perform(PCT, node.client, "lxc", call)
 
 
 def _exec(node: Node, call: Call) -> NoReturn:
@@ -126,7 +126,7 @@ def main(arguments: list[str]) -> int:
     """Run one pct command and return its exit code."""
     node = Node(Path(arguments[0]), arguments[1], arguments[2])
     try:
-        perform(node, PCT.parse(arguments[3:], node.look))
+        perform(node, PCT.parse(arguments[3:], node.lookup))
     except Refused as refused:
         sys.stdout.flush()
         print(refused.text, file=sys.stderr)

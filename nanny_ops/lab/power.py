@@ -29,7 +29,7 @@ class LabPower:
         """Return a simulated guest."""
         return SimulatedGuest((self.directory / "simulated").resolve() / str(vmid), vmid)
 
-    def hands(self, guest: Guest) -> Container | SimulatedGuest:
+    def backend(self, guest: Guest) -> Container | SimulatedGuest:
         """Return the backend of a guest; for a virtual machine, that of its programs and files."""
         return self.container(guest.vmid) if guest.real else self.simulated(guest.vmid)
 
@@ -57,14 +57,14 @@ class LabPower:
         if guest.kind == "qemu":
             self.figures.start(guest)
         else:
-            self.hands(guest).start()
+            self.backend(guest).start()
 
     def stop(self, guest: Guest) -> None:
         """Stop it at once."""
         if guest.kind == "qemu":
             self.figures.stop(guest)
         else:
-            self.hands(guest).stop()
+            self.backend(guest).stop()
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
         """Ask it to end within ``timeout`` seconds; return whether it did."""
@@ -72,7 +72,7 @@ class LabPower:
             return self.figures.shutdown(guest, timeout)
         if not guest.habits.heeds_shutdown and not guest.real:
             return False
-        return self.hands(guest).shutdown(timeout)
+        return self.backend(guest).shutdown(timeout)
 
     def freeze(self, guest: Guest) -> bool:
         """Freeze a real container; the others run nothing between two calls anyway."""
@@ -86,21 +86,21 @@ class LabPower:
     def keep(self, guest: Guest, name: str) -> None:
         """Save its files; for a virtual machine, those created so far. Raises MachineError."""
         if guest.kind == "lxc" or self.simulated(guest.vmid).rootfs.is_dir():
-            self.hands(guest).keep(name)
+            self.backend(guest).keep(name)
 
-    def bring_back(self, guest: Guest, name: str) -> None:
+    def restore(self, guest: Guest, name: str) -> None:
         """Restore its saved files; those of a virtual machine that had none are created again. Raises MachineError."""
         if guest.kind == "lxc" or self.simulated(guest.vmid).has_kept(name):
-            self.hands(guest).bring_back(name)
+            self.backend(guest).restore(name)
         else:
             self.simulated(guest.vmid).destroy()
 
     def drop(self, guest: Guest, name: str) -> None:
         """Delete the saved files."""
-        self.hands(guest).drop(name)
+        self.backend(guest).drop(name)
 
     def destroy(self, guest: Guest) -> None:
         """Remove it with its disk."""
         if guest.kind == "qemu":
             self.figures.destroy(guest)
-        self.hands(guest).destroy()
+        self.backend(guest).destroy()

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from nanny_ops.lab.command_line import Call, Form, Grammar, Look, Refused
+from nanny_ops.lab.command_line import Call, Form, Grammar, OptionLookup, Refused
 from nanny_ops.lab.lab_client import Declined, LabClient
 
 _USER, _TOKEN, _ROLE = ("userid",), ("userid", "tokenid"), ("roleid",)
@@ -36,10 +36,10 @@ PVEUM = Grammar("pveum", {name: Form(words, open_options=True) for name, (words,
 LOCK_TRIES = 9
 
 
-def look_in_schema(release: str) -> Look:
+def schema_lookup(release: str) -> OptionLookup:
     """Return a function that looks up a command's option in the schema: whether it exists, and whether it is a flag."""
 
-    def look(command: str, name: str) -> bool | None:
+    def lookup(command: str, name: str) -> bool | None:
         # Imported here: reading the schema takes longer than most commands.
         from nanny_ops.lab.pve.schema.parameter import specification
         from nanny_ops.lab.pve.schema.table import table
@@ -50,7 +50,7 @@ def look_in_schema(release: str) -> Look:
         found = None if name in words else specification(table(release).calls[f"{method} {path}"].parameters, name)
         return None if found is None else found.get("type") == "boolean"
 
-    return look
+    return lookup
 
 
 def perform(client: LabClient, call: Call) -> str:
@@ -95,7 +95,7 @@ def main(arguments: list[str]) -> int:
     """Run one command and return its exit code."""
     try:
         client = LabClient(Path(arguments[0]), arguments[1])
-        print(perform(client, PVEUM.parse(arguments[3:], look_in_schema(client.key.release))), end="")
+        print(perform(client, PVEUM.parse(arguments[3:], schema_lookup(client.key.release))), end="")
     except Refused as refused:
         print(refused.text, file=sys.stderr)
         return refused.code

@@ -86,7 +86,7 @@ def main(arguments: list[str]) -> int:
     """Run one qm command and return its exit code."""
     try:
         client = LabClient(Path(arguments[0]), arguments[1])
-        perform(client, QM.parse(arguments[3:], guest_command.look_in_schema(client.key.release, "qemu")))
+        perform(client, QM.parse(arguments[3:], guest_command.schema_lookup(client.key.release, "qemu")))
     except Refused as refused:
         sys.stdout.flush()
         print(refused.text, file=sys.stderr)

@@ -11,7 +11,7 @@ from pathlib import Path
 from nanny_ops.lab import rpm_repository, sample_packages
 from nanny_ops.lab.image import copy_image, made_once
 from nanny_ops.lab.machine_image import machine_image
-from nanny_ops.lab.manager_image import OUT_OF_PLACE, SUITE, empty_anew, fit_dnf
+from nanny_ops.lab.manager_image import OUT_OF_PLACE, SUITE, empty_caches, fit_dnf
 
 PACKAGES = ("dnf", "dnf-plugins-core", "zypper", "rpm", "createrepo-c", "python3-dnf")
 #: Name of an image -> what its os-release says, by which everything here chooses the package manager.
@@ -21,7 +21,7 @@ RELEASES = {
     'PRETTY_NAME="openSUSE Leap 15.6 (lab)"\n',
 }
 #: What would identify the system as Debian.
-TELLTALES = ("etc/debian_version", "usr/bin/apt", "usr/bin/apt-get")
+DEBIAN_MARKERS = ("etc/debian_version", "usr/bin/apt", "usr/bin/apt-get")
 
 
 def rpm_machine(cache: Path, release: str, *, mirror: str = "") -> Path:
@@ -31,7 +31,7 @@ def rpm_machine(cache: Path, release: str, *, mirror: str = "") -> Path:
     """
     base = machine_image(cache, SUITE, mirror=mirror, more=PACKAGES)
     sources = "".join(inspect.getsource(module) for module in (sample_packages, rpm_repository))
-    recipe = hashlib.sha256(f"{RELEASES[release]}{OUT_OF_PLACE}{TELLTALES}{sources}1".encode()).hexdigest()[:12]
+    recipe = hashlib.sha256(f"{RELEASES[release]}{OUT_OF_PLACE}{DEBIAN_MARKERS}{sources}1".encode()).hexdigest()[:12]
     image = base.with_name(f"{base.name}-{release}-{recipe}")
     return made_once(image, lambda root: _build(root, base, RELEASES[release]))
 
@@ -44,8 +44,8 @@ def _build(root: Path, base: Path, release: str) -> None:
 def _prepare(root: Path, release: str) -> None:
     fit_dnf(root)
     rpm_repository.lay_rpm_repository(root)
-    for relative in TELLTALES:
+    for relative in DEBIAN_MARKERS:
         (root / relative).unlink(missing_ok=True)
     (root / "etc/os-release").unlink(missing_ok=True)
     (root / "etc/os-release").write_text(release)
-    empty_anew(root, ("tmp", "var/tmp", "var/cache/dnf"))
+    empty_caches(root, ("tmp", "var/tmp", "var/cache/dnf"))

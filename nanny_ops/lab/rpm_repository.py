@@ -53,21 +53,21 @@ def lay_rpm_repository(root: Path) -> None:
         (root / folder / "lab.repo").write_text(REPOSITORY.format(scheme=scheme))
 
 
-def offer(root: Path, wares: Iterable[SamplePackage]) -> None:
+def offer(root: Path, packages: Iterable[SamplePackage]) -> None:
     """Fill the repository with these packages. Raises MachineError."""
-    wares = tuple(wares)
-    build(root, wares, OFFER)
+    packages = tuple(packages)
+    build(root, packages, OFFER)
     inside(root, "createrepo_c", "--quiet", f"/{OFFER}")
-    for ware in (ware for ware in wares if ware.security):
-        (root / "tmp/updateinfo.xml").write_text(_ADVISORY.format(name=ware.name, version=ware.version))
+    for package in (package for package in packages if package.security):
+        (root / "tmp/updateinfo.xml").write_text(_ADVISORY.format(name=package.name, version=package.version))
         inside(root, "modifyrepo_c", "/tmp/updateinfo.xml", f"/{OFFER}/repodata")
 
 
-def build(root: Path, wares: Iterable[SamplePackage], folder: str) -> None:
+def build(root: Path, packages: Iterable[SamplePackage], folder: str) -> None:
     """Build packages into a folder of the root. Raises MachineError."""
-    for ware in wares:
-        requires = "".join(f"Requires: {need}\n" for need in ware.needs)
-        spec = _SPEC.format(name=ware.name, version=ware.version, requires=requires)
+    for package in packages:
+        requires = "".join(f"Requires: {need}\n" for need in package.needs)
+        spec = _SPEC.format(name=package.name, version=package.version, requires=requires)
         (root / "tmp/ware.spec").write_text(spec)
         macros = {"_topdir": "/tmp/rpm", "_rpmdir": f"/{folder}", "_binaries_in_noarch_packages_terminate_build": "0"}
         defined = [word for name, value in macros.items() for word in ("--define", f"{name} {value}")]

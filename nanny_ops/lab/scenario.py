@@ -79,7 +79,7 @@ def play(
     return played
 
 
-def conduct(command: str, options: Sequence[str], environ: Mapping[str, str]) -> Callable[[str], int]:
+def make_runner(command: str, options: Sequence[str], environ: Mapping[str, str]) -> Callable[[str], int]:
     """Return a function that runs a Molecule command on a scenario, and destroys the scenario if interrupted."""
     program = str(Path(sys.executable).parent / "molecule")
 
@@ -112,7 +112,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         scenarios = chosen(options.scenario, names())
         environ = environment(os.environ, options.command, further)
-        played = play(scenarios, conduct(options.command, further, environ))
+        played = play(scenarios, make_runner(options.command, further, environ))
     except NannyError as error:
         print(f"./run molecule: {error}", file=sys.stderr)
         return 2

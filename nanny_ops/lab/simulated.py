@@ -116,7 +116,7 @@ class SimulatedGuest:
         """Save a copy of its files."""
         shutil.copytree(self.rootfs, self.directory / "kept" / name, symlinks=True)
 
-    def bring_back(self, name: str) -> None:
+    def restore(self, name: str) -> None:
         """Restore the saved files."""
         shutil.rmtree(self.rootfs)
         shutil.copytree(self.directory / "kept" / name, self.rootfs, symlinks=True)

@@ -16,7 +16,7 @@ from nanny_ops.lab.machine_network import MachineNetwork, free_network
 from nanny_ops.lab.machine_note import MachineNote
 from nanny_ops.lab.systemd_machine import FOLDER, SystemdMachine
 from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
-from nanny_ops.lab.testbed_plane import TestbedPlane, yard_plane
+from nanny_ops.lab.testbed_plane import TestbedPlane, serve_plane
 
 #: The directory of the package, which machines may read.
 CODE = Path(__file__).parents[1]
@@ -48,7 +48,7 @@ class Testbed:
         with contextlib.ExitStack() as opening:
             address = self._settle(opening) if self.plan.machines else self.plan.address
             if self.plan.control_plane:
-                self.plane = opening.enter_context(yard_plane(self.home / "plane", address))
+                self.plane = opening.enter_context(serve_plane(self.home / "plane", address))
             self._open = opening.pop_all()
         return self
 

@@ -35,7 +35,7 @@ from nanny_ops.lab.testbed import Testbed
 OWNER = "NANNY_YARD_FOR"
 PLAN, NOTE, PROCESS, LOG = "plan.json", "yard.json", "keeper.pid", "yard.log"
 #: The file with a request: ``cut`` or ``boot``, and a machine's name. It is removed when the request is done.
-WISH = "wish"
+REQUEST = "wish"
 #: Prefix of the name of a testbed's directory, and the file in it that its process holds locked.
 SCRATCH, LOCK = "nanny-yard-", "lock"
 #: Seconds until the machines are up: images may have to be built first, a few minutes each.
@@ -47,7 +47,7 @@ SWITCH_DEADLINE = 300.0
 #: Seconds after which a forgotten testbed ends.
 LIFETIME = 8 * 3600.0
 #: Seconds between two polls.
-LOOK = 0.3
+POLL_INTERVAL = 0.3
 
 
 @dataclass(frozen=True)
@@ -100,14 +100,14 @@ def start(directory: Path, plan: bytes, environ: Mapping[str, str]) -> None:
         raise MachineError(f"A testbed is already running in {directory}; stop it first.")
     sweep()
     directory.mkdir(parents=True, exist_ok=True)
-    for stale in (NOTE, LOG, WISH):
+    for stale in (NOTE, LOG, REQUEST):
         (directory / stale).unlink(missing_ok=True)
     (directory / PLAN).write_bytes(plan)
     argv = [sys.executable, "-m", "nanny_ops.lab.testbed_keeper", "keep", str(directory)]
     child = Child("the testbed", argv, environ, directory / LOG)
     up = False
     try:
-        child.await_words("testbed is up", START_DEADLINE)
+        child.await_line("testbed is up", START_DEADLINE)
         up = True
     finally:
         if not up:
@@ -123,9 +123,9 @@ def stop(directory: Path) -> None:
         while process.alive:
             if time.monotonic() > ends:
                 raise MachineError(f"The testbed of {directory} does not end; its process is {process.pid}.")
-            time.sleep(LOOK)
+            time.sleep(POLL_INTERVAL)
     sweep()
-    for left in (PLAN, NOTE, PROCESS, WISH):
+    for left in (PLAN, NOTE, PROCESS, REQUEST):
         (directory / left).unlink(missing_ok=True)
 
 
@@ -138,7 +138,7 @@ def sweep(place: Path | None = None) -> None:
             remove_tree(lock.parent)
 
 
-def switch(directory: Path, wish: str, name: str) -> None:
+def switch(directory: Path, request: str, name: str) -> None:
     """Cut the power of a testbed's machine, or boot it, and wait until done. Raises SettingsError, MachineError."""
     process = Process.read(directory / PROCESS)
     if process is None or not process.alive:
@@ -146,28 +146,28 @@ def switch(directory: Path, wish: str, name: str) -> None:
     plan = testbed_plan.read((directory / PLAN).read_bytes())
     if name not in [machine.name for machine in plan.machines]:
         raise SettingsError(f"There is no machine '{name}'.")
-    fresh = directory / f"{WISH}.new"
-    fresh.write_text(f"{wish} {name}")
-    fresh.rename(directory / WISH)
+    fresh = directory / f"{REQUEST}.new"
+    fresh.write_text(f"{request} {name}")
+    fresh.rename(directory / REQUEST)
     if not _fulfilled(directory, process, time.monotonic() + SWITCH_DEADLINE):
-        raise MachineError(f"It is not done: {wish} {name}; see {directory / LOG}.")
+        raise MachineError(f"It is not done: {request} {name}; see {directory / LOG}.")
 
 
 def _fulfilled(directory: Path, process: Process, ends: float) -> bool:
     """Wait until a request is done; False if the keeper has exited or the time is over."""
-    while (directory / WISH).exists():
+    while (directory / REQUEST).exists():
         if not process.alive or time.monotonic() > ends:
             return False
-        time.sleep(LOOK)
+        time.sleep(POLL_INTERVAL)
     return True
 
 
-def fulfil(directory: Path, yard: Testbed) -> None:
+def fulfil(directory: Path, testbed: Testbed) -> None:
     """Perform the pending request, if there is one. Raises MachineError."""
     with contextlib.suppress(FileNotFoundError):
-        wish, name = (directory / WISH).read_text().split()
-        yard.switch(name, on=wish == "boot")
-        (directory / WISH).unlink()
+        request, name = (directory / REQUEST).read_text().split()
+        testbed.switch(name, on=request == "boot")
+        (directory / REQUEST).unlink()
 
 
 def keep(directory: Path, environ: Mapping[str, str]) -> str:
@@ -177,16 +177,16 @@ def keep(directory: Path, environ: Mapping[str, str]) -> str:
     Process.of(os.getpid()).write(directory / PROCESS)
     note = directory / NOTE
     try:
-        with _scratch() as home, Testbed(plan, home, cache_dir(dict(environ))) as yard:
-            note.write_bytes(testbed_plan.to_json(yard.describe()))
+        with _scratch() as home, Testbed(plan, home, cache_dir(dict(environ))) as testbed:
+            note.write_bytes(testbed_plan.to_json(testbed.describe()))
             print("The testbed is up.", flush=True)
-            return _linger(yard, note, needed_by, time.monotonic() + LIFETIME)
+            return _linger(testbed, note, needed_by, time.monotonic() + LIFETIME)
     finally:
         note.unlink(missing_ok=True)
         (directory / PROCESS).unlink(missing_ok=True)
 
 
-def _linger(yard: Testbed, note: Path, needed_by: Process | None, until: float) -> str:
+def _linger(testbed: Testbed, note: Path, needed_by: Process | None, until: float) -> str:
     while True:
         if needed_by is not None and not needed_by.alive:
             return "its owner has exited"
@@ -194,10 +194,10 @@ def _linger(yard: Testbed, note: Path, needed_by: Process | None, until: float) 
             return "its note is gone"
         if time.monotonic() > until:
             return "its time is over"
-        fulfil(note.parent, yard)
-        if yard.plane is not None and not yard.plane.child.running:
-            raise MachineError(f"The control plane has ended; it said:\n{yard.plane.child.said()[-2000:]}")
-        time.sleep(LOOK)
+        fulfil(note.parent, testbed)
+        if testbed.plane is not None and not testbed.plane.child.running:
+            raise MachineError(f"The control plane has ended; it said:\n{testbed.plane.child.said()[-2000:]}")
+        time.sleep(POLL_INTERVAL)
 
 
 @contextlib.contextmanager

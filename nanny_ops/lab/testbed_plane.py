@@ -35,7 +35,7 @@ class TestbedPlane:
 
 
 @contextlib.contextmanager
-def yard_plane(home: Path, address: str) -> Iterator[TestbedPlane]:
+def serve_plane(home: Path, address: str) -> Iterator[TestbedPlane]:
     """Serve on an address of this host until the block ends; everything it writes is in ``home``.
 
     Raises MachineError, httpx.HTTPError.
@@ -54,8 +54,8 @@ def yard_plane(home: Path, address: str) -> Iterator[TestbedPlane]:
         # A supervisor that is killed cannot end it.
         mortal = ["setpriv", "--pdeathsig=TERM", *serve, "--tls-key", str(home / "tls.key")]
         child = children.start("control-plane", mortal, environ)
-        port = int(child.await_words("nanny-ops listens on", PATIENCE).split()[-1])
-        child.await_words("ready", PATIENCE)
+        port = int(child.await_line("nanny-ops listens on", PATIENCE).split()[-1])
+        child.await_line("ready", PATIENCE)
         url = f"https://{address}:{port}"
         token_file = _secret(home / "token", _token(url, ca_file, password_file.read_text().strip()))
         yield TestbedPlane(url, ca_file, token_file, password_file, child)

@@ -194,7 +194,7 @@ class SimulatedFleet:
             heard = update(proxmox_tables.reporters).where(proxmox_tables.reporters.c.agent_id == agent.id)
             self.later(20, lambda tx: tx.connection.execute(heard, {"heard_at": micros(self.now)}))
         else:
-            result.take(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
+            result.ingest(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
 
     def _moment(self, tx: Tx) -> datetime:
         while self._timers and self._timers[0][0] <= self.now:
@@ -210,7 +210,7 @@ class SimulatedFleet:
         agent = HostAgent(placed.agent_id, TEAM, placed.agent_id)
         reply = lease.acknowledge(tx, agent, placed.id, Ack(state="running", claim="c", amends=True), self.now)
         if reply.answer is None or not reply.answer.proceed:
-            self._ask_at[placed.id] = self.now + timedelta(seconds=lease.AGAIN)
+            self._ask_at[placed.id] = self.now + timedelta(seconds=lease.RETRY_AFTER)
             return
         machine = self.by_vmid[placed.vmid] if placed.vmid else self.machines[agent.id]
         kind = placed.request["mode"] if placed.kind == "patch" else placed.kind

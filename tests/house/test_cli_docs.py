@@ -5,7 +5,7 @@ import re
 import pytest
 
 from nanny_ops.cli import exit_code
-from nanny_ops.cli.node_restart import AGAIN
+from nanny_ops.cli.node_restart import RESTART_EXIT_CODE
 from tests.house import command_reference
 from tests.house.tree import ROOT
 
@@ -20,7 +20,7 @@ def test_the_reference_of_commands_is_up_to_date() -> None:
     ("program", "codes"),
     [
         ("nanny-ops", {exit_code.NOTHING_FITS, *(code for _, code in exit_code.OPERATOR)}),
-        ("nanny-agent", {AGAIN, *(code for _, code in exit_code.AGENT)}),
+        ("nanny-agent", {RESTART_EXIT_CODE, *(code for _, code in exit_code.AGENT)}),
     ],
 )
 def test_exit_codes_are_documented(program: str, codes: set[int]) -> None:

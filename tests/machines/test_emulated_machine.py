@@ -81,7 +81,7 @@ class Wired(LabPower):
     def keep(self, guest: Guest, name: str) -> None:
         self._copy(self.machine.disk, self.machine.directory / name)
 
-    def bring_back(self, guest: Guest, name: str) -> None:
+    def restore(self, guest: Guest, name: str) -> None:
         self._copy(self.machine.directory / name, self.machine.disk)
 
     def _copy(self, source: Path, target: Path) -> None:

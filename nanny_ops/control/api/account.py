@@ -118,7 +118,7 @@ async def set_user_password(
 
     To change your own, send the ``current`` one; no role is needed. Setting the same password changes nothing.
     """
-    user = await control.database.read(lambda tx: _meant(tx, person, user_id))
+    user = await control.database.read(lambda tx: _resolve_user_id(tx, person, user_id))
     if user.id == person.id:
         admit(request.scope, control.limits.hit(LOGIN, "login-account", user.email))
         if person.scopes is not None or not await asyncio.to_thread(
@@ -147,7 +147,7 @@ async def delete_user(user_id: str, person: AsPerson, control: Control) -> User:
     return removed
 
 
-def _meant(tx: Tx, person: Person, user_id: str) -> Row:
+def _resolve_user_id(tx: Tx, person: Person, user_id: str) -> Row:
     if user_id != person.id:
         return service.visible(tx, person, user_id)
     own = store.get(tx, person.id)

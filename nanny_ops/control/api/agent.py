@@ -96,7 +96,7 @@ async def resume_agent(agent_id: str, who: AsPerson, control: Control) -> wire.A
 def _shown(tx: Tx, found: Sequence[Agent], control: State) -> list[wire.Agent]:
     now = control.clock()
     doubled, unread = service.duplicated(tx, found, now), service.unread(tx, found)
-    resting = breaker.resting(tx, [agent.id for agent in found], bounds_of(control.settings).rest, now)
+    resting = breaker.paused_nodes(tx, [agent.id for agent in found], bounds_of(control.settings).rest, now)
     return [
         service.to_response(agent, now, doubled.get(agent.id), unread.get(agent.id, ()), resting.get(agent.id))
         for agent in found

@@ -15,10 +15,10 @@ T = TypeVar("T")
 PATIENCE, LOOK_EVERY = 5.0, 0.1
 
 
-class _Doubted(Exception):
-    def __init__(self, counts: dict[str, int]) -> None:
+class _PolicyRefusal(Exception):
+    def __init__(self, reported_at: dict[str, int]) -> None:
         super().__init__()
-        self.reported_at = counts
+        self.reported_at = reported_at
 
 
 async def place(control: State, step: Callable[[Tx], T]) -> T:
@@ -46,22 +46,22 @@ async def _run(
     finish: Callable[[Tx, Collection[str]], None],
 ) -> T:
     def attempt(tx: Tx, *, final: bool) -> T:
-        with service.noting() as noted:
+        with service.recording() as noted:
             try:
                 found = step(tx)
             except Conflict:
                 if noted.forbidden and not final:
-                    raise _Doubted(noted.forbidden) from None
+                    raise _PolicyRefusal(noted.forbidden) from None
                 raise
         if noted.forbidden and not final:
-            raise _Doubted(noted.forbidden)
+            raise _PolicyRefusal(noted.forbidden)
         finish(tx, noted.ordered)
         return found
 
     try:
         return await run(partial(attempt, final=False))
-    except _Doubted as doubted:
-        await _answered(control, doubted.reported_at)
+    except _PolicyRefusal as doubted:
+        await _await_policies(control, doubted.reported_at)
     return await run(partial(attempt, final=True))
 
 
@@ -75,7 +75,7 @@ def _ask_for_rights(control: State, tx: Tx, ordered: Collection[str]) -> None:
         service.ask_for_rights(tx, due, now)
 
 
-async def _answered(control: State, counts: dict[str, int]) -> None:
+async def _await_policies(control: State, counts: dict[str, int]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
     await control.database.write(lambda tx: service.ask(tx, counts, "policy", control.clock()))
     left, until = set(counts), asyncio.get_running_loop().time() + PATIENCE

@@ -7,10 +7,10 @@ from fastapi import APIRouter, Header, Query, Request
 
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.page import Listed, Paging
-from nanny_ops.control.api.problem import demand
+from nanny_ops.control.api.problem import check_choice
 from nanny_ops.control.api.realtime import STREAM, position_of
-from nanny_ops.control.api.state import AsPerson, Control, Peer, is_still
-from nanny_ops.control.api.streams import SHARED_LIFETIME, StreamResponse, marked, notice
+from nanny_ops.control.api.state import AsPerson, Control, Peer, is_still_authorized
+from nanny_ops.control.api.streams import SHARED_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.services import event as service
 from nanny_ops.control.services.change import KINDS, TOPIC, subject
 from nanny_ops.control.services.limit import Quota
@@ -36,7 +36,7 @@ async def list_events(
     after: Annotated[int, Query(ge=0, le=2**62, description="Only events after this seq")] = 0,
 ) -> Listed[dict[str, Any]]:
     """List events, newest first; ``seq`` gives their order and the position from which the stream resumes."""
-    demand("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
+    check_choice("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
     found, total = await control.database.read(
         lambda tx: service.page(tx, who, page.limit, page.offset, kind, about, after)
     )
@@ -65,6 +65,6 @@ async def stream_events(
     missed = await control.database.read(lambda tx: service.missed(tx, who, seen))
     frames = [(item.seq, data) for item in missed.items if (data := opened.encode(item.seq, item.payload)) is not None]
     if missed.gap is not None:
-        frames = [(0, marked(notice(missed.gap), missed.upto)), *frames]
+        frames = [(0, with_id(notice(missed.gap), missed.upto)), *frames]
     control.streams.go_live(opened, frames, missed.upto)
-    return StreamResponse(control.streams, opened, partial(is_still, request, who))
+    return StreamResponse(control.streams, opened, partial(is_still_authorized, request, who))

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal, get_args
 from fastapi import APIRouter, Query
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Page, Paging
-from nanny_ops.control.api.problem import demand
+from nanny_ops.control.api.problem import check_choice
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import fleet
 from nanny_ops.control.store.database import Tx
@@ -78,7 +78,7 @@ async def list_guests(
 
     ``status`` unknown finds guests whose state cannot be determined; they count as neither running nor stopped.
     """
-    demand("status", status, get_args(GuestStatus))
+    check_choice("status", status, get_args(GuestStatus))
     now = control.clock()
     wanted = GuestFilter(
         cluster=cluster,
@@ -111,7 +111,7 @@ async def list_storages(
     full: bool | None = None,
 ) -> Rows:
     """List storages, a row for each node that has one; ``kind`` is zfspool, dir and so on."""
-    demand("status", status, get_args(StorageStatus))
+    check_choice("status", status, get_args(StorageStatus))
     now = control.clock()
     wanted = StorageFilter(cluster=cluster, node=node, kind=kind, status=status, name=name, full=full)
     return await _list(control, page, lambda tx: fleet.storages(tx, who, page.limit, page.offset, wanted, now))

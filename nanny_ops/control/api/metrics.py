@@ -115,7 +115,7 @@ async def _keep(control: State, scope: Scope, who: HostAgent, reading: SystemMet
     def within_limits(at: datetime) -> None:
         admit(scope, control.limits.reading(who.id, at.timestamp(), now.timestamp()))
 
-    await control.readings.take(control.database, who, reading, raw, now, within_limits)
+    await control.readings.ingest(control.database, who, reading, raw, now, within_limits)
 
 
 @router.get("/api/agent/{agent_id}/metrics", responses={**UNKNOWN, 200: {"model": Listed[Reading]}})

@@ -78,7 +78,7 @@ async def create_playbook_run(
     A run that makes changes needs a successful check run with the same playbook, variables and limit before it, or
     ``no_check_first`` with a reason, which is audited.
     """
-    await control.database.read(lambda tx: service.aim(tx, person, body))
+    await control.database.read(lambda tx: service.check_limit(tx, person, body))
     entry, digest = await asyncio.to_thread(_found, control, body)
     home, settings, now = control.folders.home, control.settings, control.clock()
     run, new = await control.database.write(

@@ -157,7 +157,7 @@ def from_validation(errors: list[Any]) -> BadRequest:
     return ValidationFailed(f"{fields[0]['field']}: {fields[0]['problem']}", field=fields[0]["field"], fields=fields)
 
 
-def demand(field: str, value: str, choices: Iterable[str]) -> None:
+def check_choice(field: str, value: str, choices: Iterable[str]) -> None:
     """Raise ValidationFailed if a value is given and is not a valid choice, for fields documented as any string."""
     known = list(choices)
     if value and value not in known:

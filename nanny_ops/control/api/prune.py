@@ -61,7 +61,7 @@ async def create_prune(
 
     The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is ordered.
     """
-    usual = service.Usual(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
+    usual = service.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
     answer, placed = await agent_query.place(
         control, lambda tx: service.place(tx, person, body, usual, control.clock())
     )

@@ -9,7 +9,7 @@ from starlette.types import Receive, Scope, Send
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.state import AsAgent, Control, Peer, State, peer_of, session
-from nanny_ops.control.api.streams import UNBOUND_LIFETIME, StreamResponse, marked, notice
+from nanny_ops.control.api.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.services import duplicate
 from nanny_ops.control.services import realtime as service
 from nanny_ops.control.services.limit import Quota
@@ -108,7 +108,7 @@ async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) 
 def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
     """Prepend the notice. The last frame carries the id, so that the notice is sent once and no open order is lost."""
     *rest, last = notice(gap), *(data for _, data in frames)
-    return [(0, data) for data in (*rest, marked(last, gap.resumes_after))]
+    return [(0, data) for data in (*rest, with_id(last, gap.resumes_after))]
 
 
 async def _note_replacement(control: State, agent: HostAgent) -> None:

@@ -39,7 +39,7 @@ class Record(Generic[T]):
         if b'"action"' in raw:
             refuse_actions(raw)
         if b"NaN" in raw or b"Infinity" in raw:
-            _refuse_words_for_numbers(raw)
+            _refuse_nan(raw)
         return found
 
     def parse_open(self, raw: bytes) -> tuple[T, dict[str, Any]]:
@@ -106,7 +106,7 @@ def refuse_actions(raw: bytes) -> None:
         raise UnknownAction("This address takes reports without an 'action'; actions are sent to POST /api/auth.")
 
 
-def _refuse_words_for_numbers(raw: bytes) -> None:
+def _refuse_nan(raw: bytes) -> None:
     """Raise BadRequest for NaN and Infinity, also in unknown fields: they are not JSON, and bodies are stored."""
     try:
         from_json(raw, allow_inf_nan=False)

@@ -82,13 +82,13 @@ async def keep(
     metadata: ResultMetadata,
     *,
     listed: bool = True,
-) -> service.Taken:
+) -> service.Ingested:
     """Move a received result into place and end its operation; ``listed`` as in the service."""
     outputs, essence = outputs_of(control), service.essence(operation, metadata)
     receipt = await asyncio.to_thread(incoming.keep, essence)
     sizes = await asyncio.to_thread(_sizes, outputs, operation.id, receipt)
     taken = await control.database.write(
-        lambda tx: service.take(
+        lambda tx: service.ingest(
             tx, agent, operation.id, metadata, receipt, control.clock(), listed=listed, outputs=sizes
         )
     )

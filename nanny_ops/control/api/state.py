@@ -198,7 +198,7 @@ async def host_agent(request: Request) -> HostAgent:
     return who
 
 
-async def is_still(request: Request, who: Person) -> bool:
+async def is_still_authorized(request: Request, who: Person) -> bool:
     """Return whether the token of a long-running request is still valid and gives the same user the same rights."""
     try:
         return await reader(request) == who

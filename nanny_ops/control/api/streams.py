@@ -302,7 +302,7 @@ def notice(gap: Gap) -> bytes:
     return f"event: gap\ndata: {json.dumps(asdict(gap), separators=(',', ':'))}\n\n".encode()
 
 
-def marked(data: bytes, seq: int) -> bytes:
+def with_id(data: bytes, seq: int) -> bytes:
     """Add an id to a frame, so that a listener that has read it resumes from there."""
     return b"id: %d\n" % seq + data
 

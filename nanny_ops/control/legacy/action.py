@@ -54,7 +54,7 @@ Json = dict[str, Any]
 #: Agents in one list; this dialect has no pages.
 LISTED = 100
 #: Error messages that these agents match on; they read the text, not the status.
-WORDS: dict[tuple[str, type[NannyError]], tuple[int, str]] = {
+ERROR_MESSAGES: dict[tuple[str, type[NannyError]], tuple[int, str]] = {
     ("register", AuthorizationPending): (400, PENDING),
     ("register", SlowDown): (400, PENDING),
     ("register", Unavailable): (503, PENDING),
@@ -91,7 +91,7 @@ async def answer_action(request: Request, body: Json, take: Take) -> Response:
         # Go encodes an empty list as null; treat it as a missing field.
         return JSONResponse(await step(request, _without_nulls(body), take))
     except NannyError as error:
-        status, word = WORDS.get((str(action), type(error)), (error.status, error.code))
+        status, word = ERROR_MESSAGES.get((str(action), type(error)), (error.status, error.code))
         answer = flat(error, getattr(request.state, "request_id", ""), state_of(request).clock())
         return JSONResponse({**answer, "error": word}, status, headers=error.headers)
 

@@ -11,7 +11,7 @@ from typing import Any
 from nanny_ops.control.services import lease
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.capacity import Bounds
-from nanny_ops.control.services.patch_option import script_words
+from nanny_ops.control.services.patch_option import script_arguments
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
@@ -103,7 +103,7 @@ def to_result(operation_id: str, exit_code: str, listed: list[PackageChange] | N
 
 
 def _patch(record: dict[str, Any]) -> dict[str, Any] | None:
-    words = script_words(record)
+    words = script_arguments(record)
     if len(words) > 1:
         return None
     script_id = record["script_id"]

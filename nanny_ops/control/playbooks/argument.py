@@ -22,8 +22,8 @@ TYPES: dict[str, tuple[type, ...]] = {
     "raw": (str, int, float, bool, list, dict),
 }
 #: Names of types for messages.
-WORDS = {"str": "a text", "path": "a path", "int": "a whole number", "float": "a number", "bool": "true or false"}
-WORDS |= {"list": "a list", "dict": "an object", "raw": "a value"}
+TYPE_NAMES = {"str": "a text", "path": "a path", "int": "a whole number", "float": "a number", "bool": "true or false"}
+TYPE_NAMES |= {"list": "a list", "dict": "an object", "raw": "a value"}
 #: Prefixes of text that Ansible would evaluate on the control plane; the last one can define other prefixes.
 TEMPLATES = ("{{", "{%", "{#", "#jinja2:")
 #: Prefix of keys with a meaning in Ansible's JSON, such as a value to decrypt with Ansible Vault.
@@ -97,16 +97,16 @@ def _fits(name: str, value: Any, option: PlaybookOption) -> None:
         if item not in option.choices:
             listed = ", ".join(str(choice) for choice in option.choices)
             raise ValidationFailed(f"vars: '{name}' must be one of: {listed}.", field="vars")
-    _harmless(name, value)
+    _refuse_templates(name, value)
 
 
 def _is(name: str, value: Any, kind: str) -> None:
     fitting = isinstance(value, TYPES[kind]) and not (isinstance(value, bool) and kind in {"int", "float"})
     if not fitting:
-        raise ValidationFailed(f"vars: '{name}' must be {WORDS[kind]}.", field="vars")
+        raise ValidationFailed(f"vars: '{name}' must be {TYPE_NAMES[kind]}.", field="vars")
 
 
-def _harmless(name: str, value: Any, depth: int = 0) -> None:
+def _refuse_templates(name: str, value: Any, depth: int = 0) -> None:
     """Refuse text that Ansible would evaluate: a template in a variable runs on the control plane."""
     if depth > DEEPEST:
         raise ValidationFailed(f"vars: '{name}' is nested too deeply.", field="vars")
@@ -121,8 +121,8 @@ def _harmless(name: str, value: Any, depth: int = 0) -> None:
                 raise ValidationFailed(
                     f"vars: '{name}' must not have keys that begin with {MARKS}, which Ansible reserves.", field="vars"
                 )
-            _harmless(name, key, depth + 1)
-            _harmless(name, inner, depth + 1)
+            _refuse_templates(name, key, depth + 1)
+            _refuse_templates(name, inner, depth + 1)
     elif isinstance(value, list):
         for inner in value:
-            _harmless(name, inner, depth + 1)
+            _refuse_templates(name, inner, depth + 1)

@@ -221,9 +221,9 @@ def _described(bare: Playbook, meta: Mapping[str, Any]) -> Playbook:
     if not isinstance(changes, bool) or not isinstance(timeout, int) or not 0 < timeout <= LONGEST:
         raise ValidationFailed(f"nanny_ops: 'changes' must be true or false, 'timeout_seconds' 1 to {LONGEST}.")
     options = argument.options(specs)
-    scopes = _words(own, "token", get_args(Scope))
+    scopes = _choice_list(own, "token", get_args(Scope))
     names = [item.name for item in options]
-    files = _words(own, "files", names)
+    files = _choice_list(own, "files", names)
     first = next((spec for spec in specs.values() if isinstance(spec, Mapping)), {})
     described = first.get("short_description") or first.get("description") or ""
     text = " ".join(described) if isinstance(described, list) else str(described)
@@ -236,10 +236,10 @@ def _lists(own: Mapping[str, Any], names: Collection[str]) -> list[list[str]]:
     found = own.get("required_one_of", [])
     if not isinstance(found, list) or not all(isinstance(item, list) and item for item in found):
         raise ValidationFailed("nanny_ops: 'required_one_of' must be a list of lists of variables.")
-    return [_words({"required_one_of": item}, "required_one_of", names) for item in found]
+    return [_choice_list({"required_one_of": item}, "required_one_of", names) for item in found]
 
 
-def _words(own: Mapping[str, Any], key: str, known: Collection[str]) -> list[Any]:
+def _choice_list(own: Mapping[str, Any], key: str, known: Collection[str]) -> list[Any]:
     found = own.get(key, [])
     if not isinstance(found, list) or not all(word in known for word in found):
         raise ValidationFailed(

@@ -92,7 +92,7 @@ def run(
     stopped: list[bool] = []
 
     def handle(event: dict[str, Any]) -> bool:
-        account.take(event)
+        account.handle(event)
         if event.get("stdout"):
             printed(event["stdout"])
         return False  # so that ansible-runner does not store it

@@ -49,7 +49,7 @@ class RunRecorder:
     complete: bool = False
     lines: list[str] = field(default_factory=list)
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def handle(self, event: Mapping[str, Any]) -> None:
         """Process an event of ansible-runner."""
         name, data = str(event.get("event", "")), event.get("event_data") or {}
         at = str(event.get("created", ""))

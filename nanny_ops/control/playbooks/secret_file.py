@@ -19,12 +19,12 @@ NAMED = {
 HIDDEN = " It must be readable for the control plane's user, and cannot be below /root or /home, which its unit hides."
 
 
-def _look(path: Path) -> None:
+def _check_readable(path: Path) -> None:
     with path.open("rb") as file:
         file.read(1)
 
 
-def require_readable(settings: Settings, look: Callable[[Path], None] = _look) -> None:
+def require_readable(settings: Settings, look: Callable[[Path], None] = _check_readable) -> None:
     """Raise NotConfigured, with the setting but without the path, for a file that cannot be read."""
     for setting, what in NAMED.items():
         path: Path | None = getattr(settings, setting)

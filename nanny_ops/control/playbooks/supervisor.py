@@ -75,9 +75,9 @@ def _run(folder: Folder, order: Order, clock: Callable[[], float]) -> Ending:
 
     # ansible-runner writes its environment to a file, so the token is removed from it; token_relay passes it on.
     token = os.environ.pop(token_relay.TOKEN, "")
-    with RunLog.of(folder, secrets_of(order, token)) as papers:
-        account = RunRecorder(papers.emit, papers.secrets)
-        ended = runner.run(folder, order, account, over, papers.print, _end_all)
+    with RunLog.of(folder, secrets_of(order, token)) as run_log:
+        account = RunRecorder(run_log.emit, run_log.secrets)
+        ended = runner.run(folder, order, account, over, run_log.print, _end_all)
     if not why:
         return ended
     reason = {

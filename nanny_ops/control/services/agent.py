@@ -79,11 +79,11 @@ def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
     """Return, by agent id, the sections of Proxmox VE that agents cannot read, with the reason."""
     lines = facts.whole(tx, [agent.id for agent in found], FIRST)
     return {
-        agent: [
-            UnreadSection(section=agent.section, state=agent.state, privilege=agent.privilege, reason=agent.reason)
-            for agent in of
+        agent_id: [
+            UnreadSection(section=fact.section, state=fact.state, privilege=fact.privilege, reason=fact.reason)
+            for fact in of_agent
         ]
-        for agent, of in lines.items()
+        for agent_id, of_agent in lines.items()
     }
 
 

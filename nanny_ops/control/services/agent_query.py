@@ -24,20 +24,20 @@ TOPIC = "questions"
 
 
 @dataclass
-class Noted:
+class Recorded:
     """The agents that a step places orders for, and those whose policy forbids one, with the time of that report."""
 
     ordered: set[str] = field(default_factory=set)
     forbidden: dict[str, int] = field(default_factory=dict)
 
 
-_NOTED: ContextVar[Noted | None] = ContextVar("noted", default=None)
+_NOTED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
 
 
 @contextmanager
-def noting() -> Iterator[Noted]:
+def recording() -> Iterator[Recorded]:
     """Record which agents the enclosed steps depend on; outside this context nothing is recorded."""
-    noted = Noted()
+    noted = Recorded()
     before = _NOTED.set(noted)
     try:
         yield noted

@@ -38,7 +38,7 @@ DOWN = frozenset(
 #: HA states of guests that are meant to be off; they are no members of their groups.
 HA_OFF = frozenset({"stopped", "disabled", "ignored"})
 #: The vote of a node with an agent counts only if it was reported within three reporting intervals.
-HEARD_WITHIN = timedelta(seconds=90)
+REPORTED_WITHIN = timedelta(seconds=90)
 HA = "ha:"
 #: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.
 FEW_SERVICES = 10
@@ -167,7 +167,7 @@ class Availability:
         if host.node not in votes or len(votes) < cluster.size:
             return Obstacle("fault", "Not all nodes of its cluster are known, so a reboot might cost quorum.")
         total = sum(own for own, _ in votes.values())
-        needed, since = total // 2 + 1, micros(self._now - HEARD_WITHIN)
+        needed, since = total // 2 + 1, micros(self._now - REPORTED_WITHIN)
         away = {host.node} | {
             other.node
             for other in self._hosts(host)

@@ -38,7 +38,7 @@ SWEEP = 200
 
 
 @dataclass(frozen=True)
-class Rest:
+class Pause:
     """After how many consecutive failures a node is paused, and for how long."""
 
     failures: int = 3
@@ -61,9 +61,9 @@ def note(tx: Tx, operation: Operation, now: datetime) -> None:
         _close(tx, known, now, by=operation.id)
 
 
-def sweep(tx: Tx, rest: Rest, now: datetime) -> list[store.Breaker]:
+def sweep(tx: Tx, rest: Pause, now: datetime) -> list[store.Breaker]:
     """Emit one event for each newly paused node, and return the nodes."""
-    found = store.untold(tx, rest.failures, SWEEP)
+    found = store.unannounced(tx, rest.failures, SWEEP)
     for row in found:
         store.put(tx, replace(row, opened_at=micros(now)), known=True)
         until = stamp(from_micros(row.failed_at) + rest.pause)
@@ -73,7 +73,7 @@ def sweep(tx: Tx, rest: Rest, now: datetime) -> list[store.Breaker]:
     return found
 
 
-def why_wait(tx: Tx, operation: Operation, rest: Rest, busy: bool, now: datetime) -> str:
+def why_wait(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: datetime) -> str:
     """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
     row = store.get(tx, operation.agent_id) if operation.batch_id else None
     if row is None or row.failures < rest.failures:
@@ -85,7 +85,7 @@ def why_wait(tx: Tx, operation: Operation, rest: Rest, busy: bool, now: datetime
     return f"{why}; another order is tried there first." if busy else ""
 
 
-def resting(tx: Tx, ids: Collection[str], rest: Rest, now: datetime) -> Mapping[str, Resting]:
+def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, Resting]:
     """Return, by agent, the reason for each of these agents' nodes that is paused or being retried."""
     found = store.some(tx, ids)
     return {

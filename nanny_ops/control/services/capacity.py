@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.services import breaker
-from nanny_ops.control.services.breaker import Rest
+from nanny_ops.control.services.breaker import Pause
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import capacity as store
 from nanny_ops.control.store import inventory, storage
@@ -36,12 +36,12 @@ class Bounds:
     node: int = 4
     storage: int = 4
     cluster: int = 16
-    rest: Rest = field(default_factory=Rest)
+    rest: Pause = field(default_factory=Pause)
 
 
 def bounds_of(settings: Settings) -> Bounds:
     """Return the configured limits."""
-    rest = Rest(settings.patch_rest_failures, timedelta(seconds=settings.patch_rest_seconds))
+    rest = Pause(settings.patch_rest_failures, timedelta(seconds=settings.patch_rest_seconds))
     return Bounds(settings.patch_node_limit, settings.patch_storage_limit, settings.patch_cluster_limit, rest)
 
 
@@ -81,7 +81,7 @@ def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_sinc
     )
 
 
-def next_ones(tx: Tx, ended: Operation, now: datetime, asked_since: int) -> list[Operation]:
+def next_waiting(tx: Tx, ended: Operation, now: datetime, asked_since: int) -> list[Operation]:
     """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
     if ended.kind != "patch":
         return []

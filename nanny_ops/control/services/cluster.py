@@ -31,7 +31,7 @@ def recognise(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collecti
     ids = [*own.other_ids, report.cluster_id]
     if known is not None:
         ids += [known.cluster_id, *known.other_ids]
-        data_handover.bring(tx, known.id, own.id, own.id)
+        data_handover.merge_scope(tx, known.id, own.id, own.id)
         store.replace_cluster(tx, known.id, own.id)
     own = replace(own, other_ids=sorted({*ids} - {own.cluster_id}))
     store.put(tx, own, known=True)

@@ -74,9 +74,9 @@ def take_over(tx: Tx, agent_id: str, team_id: str, ours: Machine, at: int) -> No
     """Move data of earlier identities of the same machine to an agent outside a cluster."""
     for node in store.standalone_nodes(tx, team_id, ours.name, besides=agent_id):
         former = agents.find(tx, node.scope)
-        if is_same_machine(former, machine(node), ours, _came_at(tx, agent_id), at):
-            _pass_on(tx, former, agents.find(tx, agent_id))
-            bring(tx, node.scope, agent_id, None)
+        if is_same_machine(former, machine(node), ours, _last_active_at(tx, agent_id), at):
+            _move_packages(tx, former, agents.find(tx, agent_id))
+            merge_scope(tx, node.scope, agent_id, None)
 
 
 def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
@@ -86,8 +86,10 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
     """
     for last in inventory.reporters_on(tx, scope, node, besides=agent_id):
         former = agents.find(tx, last.agent_id)
-        if former is not None and (former.status == "revoked" or (former.last_seen or 0) <= _came_at(tx, agent_id)):
-            _pass_on(tx, former, agents.find(tx, agent_id))
+        if former is not None and (
+            former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
+        ):
+            _move_packages(tx, former, agents.find(tx, agent_id))
             inventory.forget_reporter(tx, former.id)
 
 
@@ -98,18 +100,18 @@ def hand_over(tx: Tx, former: Agent, at: int) -> None:
             heir = agents.find(tx, node.scope)
             living = heir is not None and heir.status != "revoked"
             if living and is_same_machine(former, machine(theirs), machine(node), at, at):
-                _pass_on(tx, former, heir)
-                bring(tx, former.id, node.scope, None)
+                _move_packages(tx, former, heir)
+                merge_scope(tx, former.id, node.scope, None)
                 return
 
 
-def _came_at(tx: Tx, agent_id: str) -> int:
+def _last_active_at(tx: Tx, agent_id: str) -> int:
     """Return the time of an agent's last report, or of its enrolment."""
     agent, last = agents.find(tx, agent_id), inventory.reporter(tx, agent_id)
     return max(agent.created_at if agent else 0, last.heard_at if last else 0)
 
 
-def _pass_on(tx: Tx, former: Agent | None, heir: Agent | None) -> None:
+def _move_packages(tx: Tx, former: Agent | None, heir: Agent | None) -> None:
     """Move package data to another agent, unless the two run on different machines.
 
     Package data of a revoked agent is not trusted and dropped; exceptions were added by users and are kept.
@@ -139,7 +141,7 @@ def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
         upkeep.follow(tx, former, cluster_pk or agent_id, agent_id)
 
 
-def bring(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
+def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     """Move all data of one scope into another; data that every report repeats is dropped instead."""
     store.rescope(tx, old, new, cluster_pk)
     snapshots.rescope(tx, old, new)

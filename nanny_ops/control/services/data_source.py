@@ -45,18 +45,18 @@ class Sources:
 
 def sources_of(tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts: bool = True) -> Sources:
     """Find the sources of some objects."""
-    tellers = {resource.reported_by for resource in resources}
+    agent_ids = {resource.reported_by for resource in resources}
     pks = {
         resource.cluster_pk for resource in resources if not isinstance(resource, store.Cluster) and resource.cluster_pk
     }
-    reporters = inventory.reporters_by_agent(tx, tellers)
+    reporters = inventory.reporters_by_agent(tx, agent_ids)
     named = {name for resource in resources for name in all_names(resource)} if with_facts else set()
     return Sources(
-        agents=agents.some(tx, tellers),
+        agents=agents.some(tx, agent_ids),
         reporters=reporters,
         clusters=store.cluster_names(tx, pks),
         usage={row.agent_id: _usage(row.usage) for row in reporters.values() if row.usage is not None},
-        lines=facts.trouble(tx, tellers, named) if reporters and with_facts else {},
+        lines=facts.trouble(tx, agent_ids, named) if reporters and with_facts else {},
         mute=_mute(tx, resources, now),
         now=now,
     )
@@ -65,7 +65,7 @@ def sources_of(tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts:
 def _mute(tx: Tx, resources: Sequence[Thing], now: datetime) -> set[str]:
     found: set[str] = set()
     for kind, noun in NOUNS.items():
-        found |= reporting_agents.mute(
+        found |= reporting_agents.unreported_ids(
             tx, noun, [resource for resource in resources if isinstance(resource, kind)], micros(now)
         )
     return found
@@ -104,7 +104,7 @@ def all_names(resource: Thing) -> set[str]:
     return own_names(resource) | ({resource.node} if isinstance(resource, store.Guest) else set())
 
 
-def is_mute(resource: Thing, sources: Sources) -> bool:
+def is_unreported(resource: Thing, sources: Sources) -> bool:
     """Check whether no agent reports an object any more; a failed task never changes."""
     if isinstance(resource, tasks_.Task):
         return is_silent(sources.agents.get(resource.reported_by), sources.now)
@@ -119,10 +119,10 @@ def reported_at(resource: Thing, sources: Sources) -> int:
     """
     if isinstance(resource, tasks_.Task):
         return resource.created_at
-    last, teller = sources.reporters.get(resource.reported_by), sources.agents.get(resource.reported_by)
+    last, agent_id = sources.reporters.get(resource.reported_by), sources.agents.get(resource.reported_by)
     if last is None or isinstance(resource, ALWAYS_REPORTED) or last.scope != resource.scope:
         return resource.updated_at
-    if resource.id in sources.mute and not is_silent(teller, sources.now):
+    if resource.id in sources.mute and not is_silent(agent_id, sources.now):
         return resource.updated_at
     return max(resource.updated_at, last.heard_at)
 
@@ -137,5 +137,5 @@ def source(resource: Thing, sources: Sources) -> dict[str, Any]:
         "created_at": stamp_micros(resource.created_at),
         "updated_at": stamp_micros(heard_at),
         "freshness_seconds": max(0, (micros(sources.now) - heard_at) // 1_000_000),
-        "stale": is_mute(resource, sources),
+        "stale": is_unreported(resource, sources),
     }

@@ -58,7 +58,7 @@ class Checker:
         if who is not None:
             found |= await self._database.read(lambda tx: _clusters(tx, who, now))
         return DependencyReport(
-            found, "healthy" if all(one.status == "healthy" for one in remote.values()) else "degraded"
+            found, "healthy" if all(check.status == "healthy" for check in remote.values()) else "degraded"
         )
 
     async def _check_remote(self, at: float) -> dict[str, Dependency]:

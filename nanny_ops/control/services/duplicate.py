@@ -24,7 +24,7 @@ REPLACEMENTS, WINDOW = 2, 60.0
 #: Maximum number of agents whose replacements are counted.
 AGENTS = 20_000
 #: How long replaced streams count after the last one.
-LASTS = timedelta(hours=1)
+EXPIRY = timedelta(hours=1)
 #: Topic of the event for operators; agents cannot subscribe to it.
 TOPIC, KIND = "agents", "duplicate_identity"
 REPLACED = "Two machines open event streams with this identity and replace each other's."
@@ -50,7 +50,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
     agent = agents.find(tx, agent_id)
     if agent is None or agent.status == "revoked":
         return
-    until = None if reason == COPIED else micros(now + LASTS)
+    until = None if reason == COPIED else micros(now + EXPIRY)
     known = store.some(tx, [agent_id], micros(now)).get(agent_id)
     if known is not None:
         if known.until is not None:

@@ -55,7 +55,7 @@ class EndOfLife:
     day: str = ""
 
 
-def judge(system: System | None, today: date) -> EndOfLife:
+def get_status(system: System | None, today: date) -> EndOfLife:
     """Return the support status of a system today; ``unknown`` if it is in no table."""
     if system is None or not system.id:
         return EndOfLife("unknown")

@@ -14,7 +14,7 @@ from nanny_ops.control.services.data_source import (
     Sources,
     Thing,
     all_names,
-    is_mute,
+    is_unreported,
     own_names,
     reading_of,
     reported_at,
@@ -77,7 +77,7 @@ def nodes(tx: Tx, who: Person, limit: int, offset: int, cluster: str, name: str,
     """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that does not exist."""
     found, total = store.node_page(tx, who.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more)
     if not total:
-        _must_be(tx, who, cluster)
+        _demand_exists(tx, who, cluster)
     return Page(_to_responses(tx, found, now), total)
 
 
@@ -85,7 +85,7 @@ def guests(tx: Tx, who: Person, limit: int, offset: int, wanted: store.GuestFilt
     """List guests. Raises NotFound for a cluster or node that does not exist."""
     found, total = store.guest_page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
-        _must_be(tx, who, wanted.cluster, wanted.node)
+        _demand_exists(tx, who, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
@@ -93,7 +93,7 @@ def storages(tx: Tx, who: Person, limit: int, offset: int, wanted: storages_.Sto
     """List storages. Raises NotFound for a cluster or node that does not exist."""
     found, total = storages_.page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
-        _must_be(tx, who, wanted.cluster, wanted.node)
+        _demand_exists(tx, who, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
@@ -101,7 +101,7 @@ def tasks(tx: Tx, who: Person, limit: int, offset: int, wanted: tasks_.TaskFilte
     """List tasks that failed. Raises NotFound for a cluster or node that does not exist."""
     found, total = tasks_.page(tx, who.teams, limit, offset, wanted)
     if not total:
-        _must_be(tx, who, wanted.cluster, wanted.node)
+        _demand_exists(tx, who, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
@@ -117,7 +117,7 @@ def everything(tx: Tx, who: Person, cluster: str, now: datetime) -> Fleet:
     found_storages, _ = storages_.page(tx, who.teams, MOST, 0, storages_.StorageFilter(cluster=cluster))
     chosen = [item for item in found_clusters if cluster in {"", item.id, item.cluster_name}]
     if cluster and not chosen:
-        _must_be(tx, who, cluster)
+        _demand_exists(tx, who, cluster)
     sources = sources_of(tx, [*chosen, *found_nodes, *found_guests, *found_storages], now, with_facts=False)
     return Fleet(
         clusters=_without_upkeep(chosen, sources),
@@ -178,7 +178,7 @@ def object_of(resource: Thing) -> str:
     return ""
 
 
-def _must_be(tx: Tx, who: Person, cluster: str, node: str = "") -> None:
+def _demand_exists(tx: Tx, who: Person, cluster: str, node: str = "") -> None:
     """Raise NotFound if a list is empty because a filter names something that does not exist."""
     for noun, name in (("cluster", cluster), ("node", node)):
         there = store.names(tx, who.teams, noun) if name else {}
@@ -287,13 +287,13 @@ def _place(resource: store.Node | store.Guest | storages_.Storage | tasks_.Task,
 
 def _cluster(resource: store.Cluster, sources: Sources) -> dict[str, Any]:
     names = ("id", "cluster_id", "cluster_name", "nodes", "quorate", "version")
-    known = not is_mute(resource, sources)
+    known = not is_unreported(resource, sources)
     status = ("quorate" if resource.quorate else "no quorum") if known else "unknown"
     return {**{name: getattr(resource, name) for name in names}, "status": status}
 
 
 def _node(resource: store.Node, sources: Sources) -> dict[str, Any]:
-    mute = resource.unknown_since is not None or is_mute(resource, sources)
+    mute = resource.unknown_since is not None or is_unreported(resource, sources)
     status = "unknown" if mute else "online" if resource.online else "offline"
     return {
         **{name: getattr(resource, name) for name in ("id", "name", "ip", "online", "pve_version")},
@@ -334,7 +334,7 @@ def _storage(resource: storages_.Storage, sources: Sources) -> dict[str, Any]:
     names = ("id", "name", "node", "kind", "shared", "used", "total")
     return {
         **{name: getattr(resource, name) for name in names},
-        "status": "unknown" if is_mute(resource, sources) else resource.status,
+        "status": "unknown" if is_unreported(resource, sources) else resource.status,
         "last_status": resource.status,
         "content": [word for word in resource.content.split(",") if word],
         "used_fraction": round(resource.used / resource.total, 4)

@@ -12,7 +12,7 @@ SECTION = "guest.agent"
 _PATH = re.compile(r"/vms/\d+")
 
 
-def words(guest: Guest) -> list[str]:
+def system_names(guest: Guest) -> list[str]:
     """Return names of a guest's system, most specific first; a virtual machine without a type is ``other``."""
     if guest.kind == "lxc":
         return [guest.ostype] if guest.ostype else []

@@ -18,7 +18,7 @@ from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import package_exception as store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.lease import UNBEGUN
+from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.package_exception import Held, Tagged
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -48,7 +48,7 @@ def of(rows: Collection[Held], agent: Agent, guest: Tagged | None, target: str) 
     return list(found.values())
 
 
-def written(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
+def with_holds(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
     """Return a request with its holds replaced by these."""
     plain = {name: value for name, value in request.items() if name != "holds"}
     return {**plain, "holds": [asdict(hold) for hold in held]} if held else plain
@@ -56,11 +56,11 @@ def written(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
 
 def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation]:
     """Return orders with their current holds; started or ended orders and other kinds are unchanged."""
-    waiting = [hold for hold in found if hold.kind == "patch" and Status(hold.status) in UNBEGUN]
+    waiting = [order for order in found if order.kind == "patch" and Status(order.status) in NOT_STARTED]
     rows = {team: store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
     matched = _matched(tx, waiting, rows)
-    fresh = {order.id: replace(order, request=written(order.request, held)) for order, held in matched}
-    return [fresh.get(hold.id, hold) for hold in found]
+    fresh = {order.id: replace(order, request=with_holds(order.request, held)) for order, held in matched}
+    return [fresh.get(order.id, order) for order in found]
 
 
 def open_in(tx: Tx, team_id: str, rows: Sequence[Held]) -> list[Operation]:
@@ -91,13 +91,13 @@ def _matched(
     tx: Tx, found: Sequence[Operation], rows: Mapping[str, Sequence[Held]]
 ) -> list[tuple[Operation, list[Hold]]]:
     if not any(rows.values()):
-        return [(hold, []) for hold in found]
-    known = agents.some(tx, {hold.agent_id for hold in found})
-    numbers = {hold.vmid for hold in found if hold.vmid is not None}
+        return [(order, []) for order in found]
+    known = agents.some(tx, {order.agent_id for order in found})
+    numbers = {order.vmid for order in found if order.vmid is not None}
     places = store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
     return [
-        (hold, of(rows[hold.team_id], known[hold.agent_id], places.get(_key(hold, known)), hold.target))
-        for hold in found
+        (order, of(rows[order.team_id], known[order.agent_id], places.get(_key(order, known)), order.target))
+        for order in found
     ]
 
 

@@ -28,7 +28,7 @@ class _Known:
     """The agent of each node, and the patch status of each target."""
 
     agents: Mapping[str, Agent]
-    speaking: Mapping[tuple[str, str], str]
+    reporters: Mapping[tuple[str, str], str]
     homes: Mapping[str, str]
     clusters: Mapping[str, str]
     upkeep: Mapping[str, Assessment]
@@ -54,16 +54,16 @@ def page(tx: Tx, who: Person, limit: int, offset: int, now: datetime) -> tuple[l
 def _known(
     tx: Tx, who: Person, enrolled: Sequence[Agent], hosts: Sequence[Agent], guests: Sequence[Guest], now: datetime
 ) -> _Known:
-    speaking = selection.reporting(tx, who.teams)
+    reporters = selection.reporting(tx, who.teams)
     mute = upkeep.unreported(tx, guests, now)
     return _Known(
         agents={item.id: item for item in enrolled},
-        speaking=speaking,
-        homes={agent_id: node for (_, node), agent_id in speaking.items()},
+        reporters=reporters,
+        homes={agent_id: node for (_, node), agent_id in reporters.items()},
         clusters=inventory.names(tx, who.teams, "cluster"),
         upkeep=upkeep.assess(tx, hosts, guests, mute, now),
         mute=mute,
-        places=places(tx, who.teams, speaking),
+        places=places(tx, who.teams, reporters),
         now=now,
     )
 
@@ -120,7 +120,7 @@ def _guest(guest: Guest, known: _Known) -> HostRow:
 
 def _agent_of(guest: Guest, known: _Known) -> str | None:
     """Return the agent of a guest's node; an agent that reports single guests is on their node."""
-    found = known.speaking.get((guest.scope, guest.node))
+    found = known.reporters.get((guest.scope, guest.node))
     if found is None and guest.reported_by not in known.homes:
         found = guest.reported_by
     agent = known.agents.get(found or "")

@@ -63,10 +63,10 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: 
     if place.cluster_pk is not None:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
     taken = _seen(tx, agent, report, whole, at, seen, place, last)
-    guests = [usage for usage in report.usage if usage.kind == "lxc" and taken.speaks_for(usage.node)]
-    nodes = [usage for usage in report.node_usage if taken.speaks_for(usage.node)]
+    guests = [usage for usage in report.usage if usage.kind == "lxc" and taken.is_authoritative_for(usage.node)]
+    nodes = [usage for usage in report.node_usage if taken.is_authoritative_for(usage.node)]
     reboot.notice(tx, place.scope, guests, nodes, at, seen)
-    body = usage.packed(report, taken.speaks_for)
+    body = usage.packed(report, taken.is_authoritative_for)
     if body is not None and at >= micros(now - timedelta(days=RAW_DAYS)):
         usage.keep(tx, place.team_id, place.scope, agent.id, at, body)
     if last is not None and at < last.at and last.scope == place.scope:
@@ -160,12 +160,14 @@ def _write(tx: Tx, taken: MergeContext) -> bool:
     storages = [
         node_changes
         for node_changes in report.storages
-        if taken.speaks_for(node_changes.node) or (taken.speaks and node_changes.shared)
+        if taken.is_authoritative_for(node_changes.node) or (taken.speaks and node_changes.shared)
     ]
     changes += storage.ingest(tx, place, storages, taken.agent.id, taken.now)
     if _lists_storages(taken):
         online = {
-            usage.node for usage in report.node_usage if usage.status == "online" and taken.speaks_for(usage.node)
+            usage.node
+            for usage in report.node_usage
+            if usage.status == "online" and taken.is_authoritative_for(usage.node)
         }
         storage.drop_removed(tx, place, report.storages, online)
     keep_since = taken.now - TASK_DAYS * 86_400_000_000
@@ -184,7 +186,7 @@ def _lists_storages(taken: MergeContext) -> bool:
 
 def _compare_snapshots(tx: Tx, taken: MergeContext) -> None:
     guests: list[inventory_merge.GuestReport] = [*taken.report.lxc, *taken.report.qemu]
-    guests = [guest for guest in guests if taken.speaks_for(guest.node)]
+    guests = [guest for guest in guests if taken.is_authoritative_for(guest.node)]
     read = list(snapshot.readings(guests, taken.report.facts, taken.at, taken.now))
     snapshot.reconcile(tx, taken.place, taken.agent.id, read, taken.now)
 
@@ -203,7 +205,9 @@ def _remember(tx: Tx, taken: MergeContext, body: bytes | None, lacking: bool) ->
         heard_at=last.heard_at if last and same else taken.now,
         until=last.until if last and same else cluster_reporter.until(last, taken.now),
         lacking_at=since if lacking else None,
-        usage=usage.latest(last.usage if last and same else None, body, usage.hours(taken.report, taken.speaks_for)),
+        usage=usage.latest(
+            last.usage if last and same else None, body, usage.hours(taken.report, taken.is_authoritative_for)
+        ),
     )
     store.put_reporter(tx, row, known=last is not None)
 

@@ -64,7 +64,7 @@ class MergeContext:
         """Check whether the agent could not read one of some sections."""
         return any(fact.section in sections and not fact.object and fact.state in UNSEEN for fact in self.report.facts)
 
-    def speaks_for(self, node: str) -> bool:
+    def is_authoritative_for(self, node: str) -> bool:
         """Check whether the agent is authoritative for a node and its guests."""
         return node == self.report.node or (self.speaks and node not in self.living)
 
@@ -152,19 +152,19 @@ def _seen(taken: MergeContext, name: str, old: Node | None) -> Node:
     reported = {usage.node: usage.status for usage in taken.report.node_usage}.get(name)
     member = taken.members is not None and name in taken.members
     if old is None:
-        return _unheard(taken, name, reported)
+        return _name_only_row(taken, name, reported)
     if taken.members is not None and not member:
         return old if old.gone_at is not None else replace(old, gone_at=taken.now)
     status = reported or ("online" if member else "unknown")
     if status == "unknown":
         return old
     seen = replace(old, gone_at=None, unknown_since=None)
-    if taken.speaks_for(name):
+    if taken.is_authoritative_for(name):
         seen = replace(seen, reported_by=taken.agent.id)
     return _online(taken, seen, int(status == "online"), old)
 
 
-def _unheard(taken: MergeContext, name: str, status: str | None) -> Node:
+def _name_only_row(taken: MergeContext, name: str, status: str | None) -> Node:
     """Return the row of a node of which only the name is known."""
     return Node(
         id=f"node-{uuid.uuid4()}",
@@ -198,7 +198,7 @@ def merge_guests(tx: Tx, taken: MergeContext, nodes: Mapping[str, Node]) -> tupl
     reported = {
         report.vmid: (report, body)
         for report, body in zip(reports, taken.guests, strict=True)
-        if taken.speaks_for(report.node)
+        if taken.is_authoritative_for(report.node)
     }
     node = None if taken.speaks else taken.report.node
     known = store.guests_of(tx, taken.place.scope, node=node, vmids=reported.keys())
@@ -217,7 +217,7 @@ def merge_guests(tx: Tx, taken: MergeContext, nodes: Mapping[str, Node]) -> tupl
     store.change_guests(tx, changed)
     view: dict[int, Any] = {**known, **{row.vmid: row for row in (*fresh, *changed)}}
     changes += _statuses(tx, taken, view, reported.keys())
-    _judge(tx, taken, view, nodes)
+    _mark_unknown(tx, taken, view, nodes)
     changes += _listed(tx, taken)
     return changes, _is_lacking(taken, view)
 
@@ -305,7 +305,7 @@ def _statuses(tx: Tx, taken: MergeContext, view: dict[int, Any], described: Coll
     changes: list[Change] = []
     for usage in taken.report.usage:
         row = view.get(usage.vmid)
-        if row is None or usage.vmid in described or row.gone_at or not taken.speaks_for(usage.node):
+        if row is None or usage.vmid in described or row.gone_at or not taken.is_authoritative_for(usage.node):
             continue
         if usage.status in {"unknown", row.status} or (row.kind, row.node) != (usage.kind, usage.node):
             continue
@@ -315,7 +315,7 @@ def _statuses(tx: Tx, taken: MergeContext, view: dict[int, Any], described: Coll
     return changes
 
 
-def _judge(tx: Tx, taken: MergeContext, view: Mapping[int, Any], nodes: Mapping[str, Node]) -> None:
+def _mark_unknown(tx: Tx, taken: MergeContext, view: Mapping[int, Any], nodes: Mapping[str, Node]) -> None:
     """Mark guests as unknown if their node is offline for the cluster and its agent is silent.
 
     Also those that disappeared from the reports of an agent whose token does not see all guests.
@@ -324,7 +324,7 @@ def _judge(tx: Tx, taken: MergeContext, view: Mapping[int, Any], nodes: Mapping[
     found, adopted = [], []
     seen, hidden = _named(taken), _hidden(taken, view)
     for row in view.values():
-        if row.gone_at is not None or not taken.speaks_for(row.node):
+        if row.gone_at is not None or not taken.is_authoritative_for(row.node):
             continue
         own = row.node == taken.report.node
         node = nodes.get(row.node)
@@ -365,5 +365,5 @@ def _hidden(taken: MergeContext, view: Mapping[int, Any]) -> set[int]:
 
 
 def _is_lacking(taken: MergeContext, view: Mapping[int, Any]) -> bool:
-    mine = {usage.vmid for usage in taken.report.usage if taken.speaks_for(usage.node)}
+    mine = {usage.vmid for usage in taken.report.usage if taken.is_authoritative_for(usage.node)}
     return not mine.union(taken.report.guests or ()) <= view.keys()

@@ -31,7 +31,7 @@ log = structlog.get_logger()
 LEASE = 120
 #: Seconds until an order that waits for its target retries, and for which it keeps its position in the queue: longer
 #: than the two minutes between the retries of an agent without leases.
-AGAIN, PLACE = 15, 150
+RETRY_AFTER, QUEUE_HOLD = 15, 150
 #: Maximum seconds until another claim retries.
 AGAIN_CLAIM = 60
 #: The default limits.
@@ -42,7 +42,7 @@ REPORT_GRACE = timedelta(hours=1)
 SWEEP = 200
 #: Topic of the events for operators; agents cannot subscribe to it.
 TOPIC, LAPSED, HEARD, REMARKED = "leases", "lease_lapsed", "lease_renewed", "remark"
-NOBODY_KNOWS = (
+OUTCOME_UNKNOWN = (
     "The agent that began it fell silent, and another machine or a new start with its identity knows nothing of it; "
     "it is not run again. A late result is still accepted."
 )
@@ -65,7 +65,7 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
     """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
     operation = operations.owned(tx, agent, operation_id)
     status = Status(operation.status)
-    if status in store.UNBEGUN and operation.expires_at <= micros(now):
+    if status in store.NOT_STARTED and operation.expires_at <= micros(now):
         expired = operations.expire(tx, operation, now)
         return Reply(answer=_answer(expired), ended=expired)
     if status in ENDED:
@@ -90,7 +90,7 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
 
 def adopt(tx: Tx, operation: Operation, claim: str, started_at: int, now: datetime) -> AckAnswer:
     """Give the lease to an agent that has started an order on its own, as its signed schedule allows; idempotent."""
-    if operation.status in store.UNBEGUN:
+    if operation.status in store.NOT_STARTED:
         answer = _begin(tx, operation, claim, now)
     else:
         is_holder = operation.status == Status.RUNNING and operation.claim == claim
@@ -126,7 +126,7 @@ def release(tx: Tx, operation: Operation, now: datetime) -> None:
     rows.change(tx, operation.id, held_until=None)
     scope = store.scope_of(tx, operation.agent_id, operation.vmid)
     first = store.waiting(tx, scope, operation.target, micros(now), 0)
-    more = capacity.next_ones(tx, operation, now, _asked_since(now))
+    more = capacity.next_waiting(tx, operation, now, _asked_since(now))
     for waiting in {item.id: item for item in (*first, *more)}.values():
         operations.announce(tx, waiting, "create", micros(now))
 
@@ -181,7 +181,7 @@ def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
     if not (why := parent_order.why_wait(tx, operation, now)):
         return None
     operations.change(tx, operation, asked_at=0, reason=WAITS + why)
-    return Reply(wait=TargetBusy(why, retry_after=AGAIN), bound="parent")
+    return Reply(wait=TargetBusy(why, retry_after=RETRY_AFTER), bound="parent")
 
 
 def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
@@ -198,7 +198,7 @@ def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
         return None
     why = f"{first.id} comes first on {operation.target}."
     operations.change(tx, operation, asked_at=at, reason=WAITS + why)
-    return Reply(wait=TargetBusy(why, retry_after=AGAIN), bound="target")
+    return Reply(wait=TargetBusy(why, retry_after=RETRY_AFTER), bound="target")
 
 
 def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply | None:
@@ -211,7 +211,7 @@ def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply 
 
 
 def _asked_since(now: datetime) -> int:
-    return micros(now - timedelta(seconds=PLACE))
+    return micros(now - timedelta(seconds=QUEUE_HOLD))
 
 
 def _ask_again(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply:
@@ -221,7 +221,7 @@ def _ask_again(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply
     if left > 0:
         return Reply(wait=LeaseHeld(retry_after=min(left // 1_000_000 + 1, AGAIN_CLAIM)), bound="lease")
     ended = operations.move(
-        tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=NOBODY_KNOWS, silent_at=None
+        tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=OUTCOME_UNKNOWN, silent_at=None
     )
     return Reply(answer=_answer(ended), ended=ended)
 

@@ -26,7 +26,7 @@ from nanny_ops.control.store import operation as orders
 from nanny_ops.control.store import wakeup
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.lease import UNBEGUN
+from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import NEVER, Operation
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
@@ -179,7 +179,7 @@ def set_deadline(tx: Tx, maintenance_id: str, not_after: datetime, now: datetime
         return
     run = MaintenanceRun(tx, operations.change(tx, locked, request={**locked.request, "until": stamp(not_after)}), now)
     run.progress.overrun &= not_after <= now
-    if (child := run.child()) is not None and child.status in UNBEGUN:
+    if (child := run.child()) is not None and child.status in NOT_STARTED:
         run.withdraw_child("The time limit of its maintenance was changed.")
         maintenance_step.rewind(run)
     wakeup.add(tx, run.save(), micros(now))

@@ -10,7 +10,7 @@ from nanny_ops.control.services import operation as operations
 from nanny_ops.control.store import maintenance as store
 from nanny_ops.control.store import operation as orders
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.lease import UNBEGUN
+from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
@@ -48,7 +48,7 @@ class MaintenanceRun:
         child = self.child()
         if child is None or child.status not in OPEN:
             return
-        if child.status in UNBEGUN or child.request.get("action") in ("check", "evacuate"):
+        if child.status in NOT_STARTED or child.request.get("action") in ("check", "evacuate"):
             operations.cancel(self.tx, child, reason, self.now)
             self.progress.child_id = ""
 

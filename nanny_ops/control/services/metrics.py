@@ -30,7 +30,7 @@ class Readings:
         """Start with an empty cache."""
         self._known: OrderedDict[str, Description] = OrderedDict()
 
-    async def take(
+    async def ingest(
         self,
         database: Database,
         agent: HostAgent,

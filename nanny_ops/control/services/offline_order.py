@@ -16,7 +16,7 @@ from nanny_ops.control.store import offline_schedule as store
 from nanny_ops.control.store import operation as order_store
 from nanny_ops.control.store import rollout as rollouts
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.lease import UNBEGUN
+from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.schedule import Schedule
 from nanny_ops.control.store.schedule_run import Run
@@ -83,7 +83,7 @@ def stop(tx: Tx, run: Run, reason: str, now: datetime) -> int:
     """Withdraw the orders of a run that have not begun; return the number of those that run."""
     orders = store.open_orders(tx, run)
     for order in orders:
-        if order.status in UNBEGUN:
+        if order.status in NOT_STARTED:
             # Not cancelled: that would interrupt one that its agent has started without the control plane.
             operations.move(tx, order, Status.EXPIRED, now, outcome="expired", reason=reason)
     return sum(order.status == Status.RUNNING for order in orders)

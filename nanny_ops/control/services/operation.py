@@ -26,7 +26,7 @@ UNPROVED = (
     "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
     "whether it did. A report of the next hour that shows it is still accepted."
 )
-UNHEARD = (
+UNREPORTED = (
     "The agent began the reboot and did not report again in time; its outcome is unknown. A late result is "
     "still accepted."
 )
@@ -171,7 +171,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 def expire(tx: Tx, operation: Operation, now: datetime) -> Operation:
     """End an overdue operation; the reason names the step that did not happen in time."""
     if operation.kind == "reboot" and operation.status == Status.RUNNING:
-        reason = UNHEARD if operation.claim else UNPROVED
+        reason = UNREPORTED if operation.claim else UNPROVED
         return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=reason)
     reason = {
         Status.PENDING: "The agent did not fetch it in time.",

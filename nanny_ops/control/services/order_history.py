@@ -6,7 +6,7 @@ from typing import Any, get_args
 
 from nanny_ops.control.services.order_kind import to_order
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.scheduled_scan import SURVEYOR
+from nanny_ops.control.services.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import order_history as store
 from nanny_ops.control.store import proxmox
@@ -35,7 +35,7 @@ class NamedOrder:
 def visible(who: Person, kind: str = "", *, scans: bool = False, **narrower: Any) -> store.Filter:
     """Return the filter for a person's teams, by default without scheduled scans."""
     kinds = [name for name in KINDS if kind in ("", name)]
-    return store.Filter(teams=list(who.teams), kinds=kinds, not_by="" if scans else SURVEYOR, **narrower)
+    return store.Filter(teams=list(who.teams), kinds=kinds, not_by="" if scans else SCAN_AUTHOR, **narrower)
 
 
 def page(tx: Tx, wanted: store.Filter, limit: int, offset: int = 0) -> tuple[list[NamedOrder], int]:
@@ -66,4 +66,4 @@ def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
 def author_of(tx: Tx, created_by: str) -> str:
     """Return the e-mail address of a user, or what else placed an order."""
     user = users.get(tx, created_by)
-    return user.email if user else "scheduled scan" if created_by == SURVEYOR else created_by
+    return user.email if user else "scheduled scan" if created_by == SCAN_AUTHOR else created_by

@@ -52,7 +52,7 @@ def load(tx: Tx, who: Person, settings: Settings, now: datetime) -> Overview:
     """Return the overview."""
     active = [agent for agent in agents.page(tx, who.teams, upkeep.EVERY, 0)[0] if agent.status != "revoked"]
     doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
-    resting = breaker.resting(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
+    resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
     failures, count = orders.standing_failures(tx, order_history.visible(who), micros(now - FAILURES_FOR), SHOWN)
     last_day = order_history.visible(who, since=micros(now - timedelta(days=1)))
     maintenances, _ = order_history.page(tx, order_history.visible(who, "maintenance", state="open"), fleet.MOST)

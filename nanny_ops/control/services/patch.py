@@ -71,7 +71,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
         """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
-        check_words(request)
+        check_arguments(request)
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         options.check(tx, request, target.name, agent.team_id)
         options.demand(agent, request, target.name)
@@ -79,7 +79,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         held = hold.of(exceptions.active(tx, agent.team_id, micros(now)), agent, place, target.name)
         if request.as_shown:
             request = preview.followed(tx, person, request, target.name, held)
-        spec = _without({**{name: getattr(request, name) for name in KEPT}, **options.kept(request)}, held)
+        spec = _without({**{name: getattr(request, name) for name in KEPT}, **options.to_stored(request)}, held)
         if request.as_shown:
             spec["as_shown"] = request.as_shown
         if agent.dialect == NANNYAGENT:
@@ -217,7 +217,7 @@ def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
 
 
-def check_words(request: PatchTerms) -> None:
+def check_arguments(request: PatchTerms) -> None:
     """Raise ValidationFailed for names and arguments that cannot be passed to a script."""
     for field, names in (("exclude", request.exclude), ("only", request.only)):
         for name in names:
@@ -239,7 +239,7 @@ def _without(spec: dict[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
         if item.name in spec["only"]:
             until = f" until {item.expires_at}" if item.expires_at else ""
             raise Conflict(f"'{item.name}' is held back{until}: {item.reason}", package=item.name)
-    return hold.written(spec, held)
+    return hold.with_holds(spec, held)
 
 
 def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
@@ -248,8 +248,8 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Scri
         return scripts.named(tx, script_id, [agent.team_id])
     guest, families = target.guest, [agent.platform, agent.platform_family]
     if guest is not None:
-        families = guest_system.words(guest) or families
-    words = upkeep.words(tx, agent, target.name, families)
+        families = guest_system.system_names(guest) or families
+    words = upkeep.system_names(tx, agent, target.name, families)
     if guest is not None and guest.kind == "qemu" and not named(words):
         raise NoScriptForTarget(f"{guest_system.why_unknown(tx, guest)} Or name a script with script_id.")
     return scripts.for_families(tx, words)

@@ -57,9 +57,9 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
         idempotency.demand_same(earlier.request_digest)
         return Plan(earlier, repeated=True)
-    if not request.all and selection.asks_nothing(request.select):
+    if not request.all and selection.is_empty(request.select):
         raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
-    patch.check_words(request.order)
+    patch.check_arguments(request.order)
     options.check(tx, request.order, "lxc:0", team_id)
     order.parse_expiry(request.order.expires_at, now, order.LONGEST_EXPIRY)
     chosen = selection.choose(

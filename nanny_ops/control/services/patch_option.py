@@ -84,7 +84,7 @@ def demand(agent: Agent, options: PatchOptions, target: str) -> None:
         )
 
 
-def script_words(spec: Mapping[str, Any]) -> list[str]:
+def script_arguments(spec: Mapping[str, Any]) -> list[str]:
     """Return the arguments of a patch script, beside the mode."""
     record = PatchRecord(
         id="",
@@ -105,7 +105,7 @@ def demand_one_argument(spec: Mapping[str, Any]) -> None:
 
     They would drop an exclusion, and upgrade too much.
     """
-    if len(script_words(spec)) > 1:
+    if len(script_arguments(spec)) > 1:
         raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")
 
 
@@ -118,7 +118,7 @@ def settled(options: T, keep: int, hours: int) -> T:
     return replace(options, snapshot_keep=keep, snapshot_max_age_hours=hours)
 
 
-def kept(options: PatchOptions) -> dict[str, Any]:
+def to_stored(options: PatchOptions) -> dict[str, Any]:
     """Return the options to store: those that differ from their defaults."""
     kept = {name: value for name, value in _plain(options).items() if value != PLAIN[name]}
     for hook in kept.get("hooks", ()):

@@ -45,7 +45,7 @@ class Inventory:
         for group in groups:
             self.groups.setdefault(group, set()).add(key)
 
-    def welcome(self, new: Mapping[str, str]) -> "Inventory":
+    def add_new_hosts(self, new: Mapping[str, str]) -> "Inventory":
         """Add hosts that are not in the fleet, by name and address. Raises ValidationFailed.
 
         A host that has joined the fleet since, such as by an earlier run of the same playbook, is used as it is.

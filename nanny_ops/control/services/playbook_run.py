@@ -44,7 +44,7 @@ HOST_KEY = re.compile(r"[A-Za-z0-9.,:\[\]|+/=*_-]{1,1024} [a-z0-9@.-]{1,64} [A-Z
 #: Seconds between two updates that mark a run as still followed.
 FOLLOWED_EVERY = 30
 #: How long after its time limit a run that no control plane follows counts as lost.
-DESERTED = timedelta(minutes=15)
+ABANDONED_AFTER = timedelta(minutes=15)
 #: How long the token outlives the run's time limit, since a run may be ended late.
 TOKEN_GRACE = timedelta(minutes=5)
 
@@ -100,7 +100,7 @@ def team_of(person: Person, request: PlaybookRunRequest) -> str:
     return person.team_for("admin", named=request.team_id)
 
 
-def aim(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
+def check_limit(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
     """Check that a limit names existing hosts; separate from placing the order, since a large fleet is slow to read.
 
     Raises Forbidden, NotFound, ValidationFailed.
@@ -108,12 +108,12 @@ def aim(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
     team_id = team_of(person, request)
     _are_host_keys(request.host_keys)
     if request.limit or request.new_hosts:
-        playbook_inventory.build(tx, team_id).welcome(_addresses(request)).only(request.limit)
+        playbook_inventory.build(tx, team_id).add_new_hosts(_addresses(request)).only(request.limit)
 
 
 def scope(tx: Tx, person: Person, request: PlaybookRunRequest) -> PlaybookScope:
     """Return the hosts that a run would target. Raises Forbidden, NotFound, ValidationFailed."""
-    found = playbook_inventory.build(tx, team_of(person, request)).welcome(_addresses(request))
+    found = playbook_inventory.build(tx, team_of(person, request)).add_new_hosts(_addresses(request))
     meant = found.only(request.limit)["all"]["hosts"]
     return PlaybookScope(hosts=list(meant), excluded=found.excluded(request.limit))
 
@@ -158,7 +158,7 @@ def place(
 def inventory(tx: Tx, run: Operation) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the inventory of a run, and the hosts it leaves out. Raises ValidationFailed for a host that is gone."""
     spec = spec_of(run)
-    found = playbook_inventory.build(tx, run.team_id).welcome(spec.new_hosts)
+    found = playbook_inventory.build(tx, run.team_id).add_new_hosts(spec.new_hosts)
     return found.only(spec.limit), found.excluded(spec.limit)
 
 
@@ -225,7 +225,7 @@ def end(tx: Tx, run_id: str, ending: Ending, now: datetime) -> Operation | None:
 
 def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
     """End and return long overdue runs of other homes that no control plane follows any more."""
-    before = micros(now - DESERTED)
+    before = micros(now - ABANDONED_AFTER)
     reason = "The control plane that executed it has stopped reporting; look there for its result."
     ended = [
         end(tx, run.id, Ending(outcome=RunOutcome.UNKNOWN, reason=reason), now)

@@ -84,7 +84,7 @@ def cluster_row(
 def join(tx: Tx, agent_id: str, cluster_pk: str) -> None:
     """Assign an agent to a cluster, and move its earlier data there."""
     data_handover.move(tx, agent_id, cluster_pk)
-    data_handover.bring(tx, agent_id, cluster_pk, cluster_pk)
+    data_handover.merge_scope(tx, agent_id, cluster_pk, cluster_pk)
 
 
 def ingest_node(

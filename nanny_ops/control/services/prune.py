@@ -15,7 +15,7 @@ from nanny_ops.control.services import policy, upkeep
 from nanny_ops.control.services import snapshot as snapshots
 from nanny_ops.control.services.order_kind import Draft, OrderKind
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.snapshot_status import Looks
+from nanny_ops.control.services.snapshot_status import LastReadings
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import prune as store
@@ -111,21 +111,21 @@ KIND = PruneKind()
 
 
 @dataclass(frozen=True)
-class Usual:
+class Retention:
     """The default number of snapshots to keep, and their maximum age in hours."""
 
     keep: int
     hours: int
 
 
-def place(tx: Tx, person: Person, request: PruneRequest, usual: Usual, now: datetime) -> tuple[Pruning, list[str]]:
+def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: datetime) -> tuple[Pruning, list[str]]:
     """Order the removal of snapshots that are too old or too many, or preview it with ``dry``; return the orders' ids.
 
     Raises Forbidden, NotFound, ValidationFailed.
     """
     person.allow("patch")
     teams = person.teams_for("operator", "patch")
-    _must_be(tx, person, request)
+    _demand_exists(tx, person, request)
     keep, hours = request.keep, request.older_than_hours
     if keep is None and hours is None:
         keep, hours = usual.keep, usual.hours
@@ -137,7 +137,7 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Usual, now: date
         states=LIVING,
     )
     found, _ = kept.page(tx, teams, wanted, EVERY, 0)
-    doomed = _doomed(found, keep, hours, micros(now))
+    doomed = _to_remove(found, keep, hours, micros(now))
     until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
     made, spared = _orders(tx, doomed, person.id, until, now)
     if len(made) > MOST:
@@ -169,7 +169,7 @@ def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
     return [operations.create(tx, snapshot) for snapshot in made]
 
 
-def _must_be(tx: Tx, person: Person, request: PruneRequest) -> None:
+def _demand_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
     """Check that the agent, guest or cluster of a request exists. Raises NotFound, Forbidden."""
     if request.agent_id:
         agent = agents.get(tx, request.agent_id, person.teams)
@@ -186,7 +186,7 @@ def _must_be(tx: Tx, person: Person, request: PruneRequest) -> None:
         raise NotFound(f"There is no cluster '{request.cluster}'.")
 
 
-def _doomed(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
+def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
     """Return snapshots that are too old or beyond the number to keep per guest; foreign ones count only by age."""
     doomed: list[Snapshot] = []
     counted: dict[tuple[str, int], int] = {}
@@ -224,7 +224,7 @@ class _Choice:
     """The data that decides whether a snapshot may be removed, and by which agent."""
 
     guests: dict[tuple[str, int], Any]
-    looks: Looks
+    looks: LastReadings
     busy: Collection[str]
     reporting: dict[tuple[str, str], str]
     agents: dict[str, Agent]
@@ -234,7 +234,7 @@ class _Choice:
         reporting = selection.reporting(tx, {row.team_id for row in doomed})
         return cls(
             guests=kept.guests_of(tx, doomed),
-            looks=Looks.of(tx, {row.scope for row in doomed}, now),
+            looks=LastReadings.of(tx, {row.scope for row in doomed}, now),
             busy=kept.in_use(tx, doomed, micros(now)),
             reporting=reporting,
             agents=agents.some(tx, set(reporting.values())),
@@ -252,7 +252,7 @@ class _Choice:
             return "foreign", "Its name has the prefix of nanny-ops, but no known order made it."
         if row.operation_id in self.busy:
             return "in_use", f"{row.operation_id} has not ended and may still roll the guest back to it."
-        presence = self.looks.judge(row, guest)
+        presence = self.looks.get_presence(row, guest)
         if presence.there is False:
             return "gone", ""
         if guest is None or guest.unknown_since is not None:

@@ -55,10 +55,10 @@ class Places:
         return Reach(found.address, f"The address of its node, {address}, {WHY}.") if is_example(address) else found
 
 
-def places(tx: Tx, teams: Collection[str], speaking: Mapping[tuple[str, str], str] | None = None) -> Places:
-    """Return the addresses of the nodes of these teams; ``speaking`` is from selection.reporting, if known."""
-    speaking = selection.reporting(tx, teams) if speaking is None else speaking
-    return Places(selection.node_addresses(tx, teams), {agent: place for place, agent in speaking.items()})
+def places(tx: Tx, teams: Collection[str], reporters: Mapping[tuple[str, str], str] | None = None) -> Places:
+    """Return the addresses of the nodes of these teams; ``reporters`` is from selection.reporting, if known."""
+    reporters = selection.reporting(tx, teams) if reporters is None else reporters
+    return Places(selection.node_addresses(tx, teams), {agent: place for place, agent in reporters.items()})
 
 
 def reach(addresses: Iterable[str]) -> Reach:

@@ -46,7 +46,7 @@ class OutputSize:
 
 
 @dataclass(frozen=True)
-class Taken:
+class Ingested:
     """The result of an upload: ``counts`` is False if an earlier result is kept; ``new`` is True for the first."""
 
     operation: Operation
@@ -138,7 +138,7 @@ def essence(operation: Operation, metadata: ResultMetadata) -> bytes:
     return json.dumps(fields, sort_keys=True).encode()
 
 
-def take(
+def ingest(
     tx: Tx,
     agent: HostAgent,
     operation_id: str,
@@ -148,7 +148,7 @@ def take(
     *,
     listed: bool = True,
     outputs: Mapping[str, OutputSize] = MappingProxyType({}),
-) -> Taken:
+) -> Ingested:
     """End an operation with its result, whose files are in place under ``receipt``.
 
     Raises Fenced if another claim holds the lease. ``listed`` is False if the script printed no package list, so that a
@@ -157,16 +157,16 @@ def take(
     operation = expected(tx, agent, operation_id)
     held = (operation.result or {}).get("receipt")
     if held == receipt:
-        return Taken(operation, "Patch results uploaded successfully", counts=True)
+        return Ingested(operation, "Patch results uploaded successfully", counts=True)
     lease.check(operation, metadata.lease, metadata.claim)
     to, outcome, reason = verdict(operation, metadata)
     if held is not None or (to not in MOVES[Status(operation.status)] and to != operation.status):
         log.warning("second result", operation=operation.id, held=operation.outcome, refused=outcome)
-        _let_go(tx, operation, metadata, now)
-        return Taken(operation, f"The operation has ended as {operation.status}; its first result stands.", False)
+        _release_target(tx, operation, metadata, now)
+        return Ingested(operation, f"The operation has ended as {operation.status}; its first result stands.", False)
     _emit_rest(tx, operation, metadata.report, outputs, now)
     ended = _end(tx, operation, to, metadata, receipt, now, outcome=outcome.value, reason=reason, silent_at=None)
-    _let_go(tx, ended, metadata, now)
+    _release_target(tx, ended, metadata, now)
     changes = [_plain(change) for change in metadata.package_list]
     patches.add_changes(tx, ended, changes)
     if metadata.report is not None:
@@ -176,10 +176,10 @@ def take(
     snapshot.remember(tx, ended, metadata.report, now)
     whole = to is Status.COMPLETED and listed and package.is_whole(ended)
     upkeep.remember(tx, ended, metadata.report, now, whole=whole)
-    return Taken(ended, "Patch results uploaded successfully", counts=True, new=True)
+    return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 
-def _let_go(tx: Tx, operation: Operation, metadata: ResultMetadata, now: datetime) -> None:
+def _release_target(tx: Tx, operation: Operation, metadata: ResultMetadata, now: datetime) -> None:
     """Release the target, unless the agent cannot know whether the script has ended, as on a cloned machine."""
     if not metadata.may_run:
         lease.release(tx, operation, now)

@@ -69,13 +69,13 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
         storable = False
     if not storable:
         raise ValidationFailed("A text has a NUL character or is not valid Unicode; remove it.")
-    if not terms.all and selection.asks_nothing(terms.select):
+    if not terms.all and selection.is_empty(terms.select):
         raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
     if terms.policy.expires_at:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
-    patch.check_words(terms.policy)
+    patch.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)
     if terms.policy.script_id:
         scripts.named(tx, terms.policy.script_id, [team_id])

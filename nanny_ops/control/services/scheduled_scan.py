@@ -27,7 +27,7 @@ from nanny_ops.protocol.legacy import GUIDE
 from nanny_ops.protocol.patch import PatchRequest
 
 #: The author of scheduled scans.
-SURVEYOR = "survey"
+SCAN_AUTHOR = "survey"
 #: Earliest and latest time of a target's first scan after its agent was enrolled.
 FIRST, SPREAD = timedelta(minutes=10), timedelta(hours=1)
 #: Seconds that a scan waits for its agent, and that its script may run.
@@ -49,16 +49,16 @@ class Target:
 def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
     """Return the targets that are due for a scan, at most one for each agent that is not scanning."""
     due: dict[str, Target] = {}
-    busy = store.busy(tx, SURVEYOR)
+    busy = store.busy(tx, SCAN_AUTHOR)
     for team_id in team.every(tx):
         known = store.of_teams(tx, [team_id])
-        lookers = agents.some(tx, {guest.agent_id for guest in known.values() if guest.agent_id})
+        scanners = agents.some(tx, {row.agent_id for row in known.values() if row.agent_id})
         for target in _targets(tx, team_id, now):
             agent_id = target.agent.id
             if agent_id in busy or agent_id in due or len(due) >= AT_ONCE:
                 continue
             kept = known.get((target.scope, target.key))
-            if due_at(target, None if _is_lost(kept, lookers, now) else kept, interval) <= now:
+            if due_at(target, None if _is_lost(kept, scanners, now) else kept, interval) <= now:
                 due[agent_id] = target
     return list(due.values())
 
@@ -77,12 +77,12 @@ def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime
     return from_micros(tried) + interval * (0.9 + 0.1 * share)
 
 
-def _is_lost(kept: Upkeep | None, lookers: Mapping[str, Agent], now: datetime) -> bool:
+def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) -> bool:
     """Return whether the target's last scan succeeded and its agent has gone silent since."""
     if kept is None or (kept.tried_at or 0) > (kept.looked_at or 0):
         return False
-    looker = upkeep.scanned_by(kept, lookers)
-    return looker is not None and is_silent(looker, now)
+    scanner = upkeep.scanned_by(kept, scanners)
+    return scanner is not None and is_silent(scanner, now)
 
 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
@@ -110,7 +110,7 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[Operation]:
     team_id = target.agent.team_id
     kept = store.find(tx, target.scope, target.key)
     row = kept or Upkeep(scope=target.scope, target=target.key, team_id=team_id)
-    person = Person(SURVEYOR, SURVEYOR, SURVEYOR, is_admin=False, roles={team_id: "operator"})
+    person = Person(SCAN_AUTHOR, SCAN_AUTHOR, SCAN_AUTHOR, is_admin=False, roles={team_id: "operator"})
     request = PatchRequest(
         agent_id=target.agent.id,
         mode="dry-run",

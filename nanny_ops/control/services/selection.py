@@ -103,10 +103,10 @@ def choose(
     ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
     found = Chosen([], [])
     for candidate in _candidates(tx, [team_id], wanted, unwanted):
-        if not _fits(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
+        if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
         why = _why_not(candidate, wanted, start_stopped=start_stopped)
-        if _asks(unwanted) and _fits_any(candidate, unwanted, less):
+        if _asks(unwanted) and _matches_any(candidate, unwanted, less):
             why = ("excluded", "It matches an exclusion.")
         if why is None:
             found.targets.append(candidate)
@@ -125,7 +125,7 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
     ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
     for candidate in candidates:
         never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
-        if not never and _fits(candidate, wanted, ranges) and not _fits_any(candidate, unwanted, less):
+        if not never and _matches(candidate, wanted, ranges) and not _matches_any(candidate, unwanted, less):
             yield candidate
 
 
@@ -146,7 +146,7 @@ def skipped(candidate: Candidate, why: SkipReason, reason: str) -> Skipped:
     return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=why, reason=reason)
 
 
-def asks_nothing(select: Select) -> bool:
+def is_empty(select: Select) -> bool:
     """Return whether a selection is empty, and so would match everything."""
     return not _asks(select)
 
@@ -154,9 +154,9 @@ def asks_nothing(select: Select) -> bool:
 def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
     """Yield all hosts, and the guests that may match the first selection; updates and systems only if needed."""
     found, _ = agents.page(tx, teams, MOST, 0)
-    by_id = {candidate.id: candidate for candidate in found if candidate.status != "revoked"}
-    speaking = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
-    homes = {agent.id: node for (_, node), agent in speaking.items()}
+    by_id = {agent.id: agent for agent in found if agent.status != "revoked"}
+    reporters = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
+    homes = {agent.id: node for (_, node), agent in reporters.items()}
     known = _Known(
         clusters=inventory.names(tx, teams, "cluster"),
         pending=store.pending(tx, teams) if any(item.updates for item in requested) else {},
@@ -166,7 +166,7 @@ def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[
         yield _host(agent, homes.get(agent.id, agent.hostname), known)
     guests = _narrow(store.guest_summaries(tx, teams, gone=True), requested[0] if requested else Select())
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
-        agent_ = speaking.get((guest.scope, guest.node))
+        agent_ = reporters.get((guest.scope, guest.node))
         if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node
             agent_ = by_id.get(guest.reported_by)
         yield _guest(guest, agent_, known)
@@ -215,7 +215,7 @@ def _guest(guest: GuestSummary, agent: Agent | None, known: _Known) -> Candidate
     )
 
 
-def _fits(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
+def _matches(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
     """Return whether a target matches all given fields."""
     kinds = wanted.kinds or (["host"] if wanted.agents else ["lxc", "qemu"])
     if candidate.kind not in kinds or (_is_gone(candidate) and _vmid(candidate) not in wanted.vmids):
@@ -223,7 +223,7 @@ def _fits(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
     return all(_answers(candidate, wanted, ranges))
 
 
-def _fits_any(candidate: Candidate, unwanted: Select, ranges: list[range]) -> bool:
+def _matches_any(candidate: Candidate, unwanted: Select, ranges: list[range]) -> bool:
     """Return whether a target matches any given field."""
     if candidate.kind in unwanted.kinds:
         return True

@@ -66,7 +66,7 @@ class Sessions:
             raise TokenExpired
         return known[0], known[1]
 
-    def doubt(self) -> None:
+    def recheck(self) -> None:
         """Check for changed rights at the next request: another process may have sent a notification."""
         self._trusted = AT_ONCE
 

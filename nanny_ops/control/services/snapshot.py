@@ -13,7 +13,7 @@ from typing import Any
 from nanny_ops.control.services import upkeep
 from nanny_ops.control.services.change import Place
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.snapshot_status import LAG, Looks, Presence
+from nanny_ops.control.services.snapshot_status import LAG, LastReadings, Presence
 from nanny_ops.control.services.usage import guest_key
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import snapshot as store
@@ -78,7 +78,7 @@ def readings(
         kind = "lxc" if isinstance(report, LxcReport) else "qemu"
         line = lines.get(guest_key(kind, report.vmid)) or lines.get("")
         if report.snapshots is not None:
-            listed = {each.name: each for each in report.snapshots}
+            listed = {snapshot.name: snapshot for snapshot in report.snapshots}
             yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or otherwise, now))
 
 
@@ -112,22 +112,22 @@ def show(tx: Tx, who: Person, key: str, now: datetime) -> SnapshotRow:
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
     """Return rows as the API shows them."""
-    guests, looks = store.guests_of(tx, rows), Looks.of(tx, {row.scope for row in rows}, now)
+    guests, looks = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = inventory.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
     busy = store.in_use(tx, rows, micros(now))
     found = []
     for row in rows:
         guest = guests.get((row.scope, row.vmid))
-        found.append(_shown(row, guest, looks.judge(row, guest), clusters, in_use=row.operation_id in busy))
+        found.append(_shown(row, guest, looks.get_presence(row, guest), clusters, in_use=row.operation_id in busy))
     return found
 
 
 def settle(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
     """Mark rows as gone if the inventory proves it; return the others."""
-    guests, looks = store.guests_of(tx, rows), Looks.of(tx, {row.scope for row in rows}, now)
+    guests, looks = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     left = []
     for row in rows:
-        if looks.judge(row, guests.get((row.scope, row.vmid))).there is False:
+        if looks.get_presence(row, guests.get((row.scope, row.vmid))).there is False:
             mark(tx, row, "gone", micros(now), reason=VANISHED)
         else:
             left.append(row)

@@ -30,18 +30,18 @@ class Presence:
 
 
 @dataclass(frozen=True)
-class Looks:
+class LastReadings:
     """Time and state of the last readings of guests in some scopes."""
 
     lines: Mapping[str, Mapping[tuple[str, str, str], Any]]
     now: int
 
     @classmethod
-    def of(cls, tx: Tx, scopes: Collection[str], now: datetime) -> "Looks":
+    def of(cls, tx: Tx, scopes: Collection[str], now: datetime) -> "LastReadings":
         """Load the readings of these scopes."""
-        return cls({kind: store.looks(tx, scopes, section) for kind, section in SECTIONS.items()}, micros(now))
+        return cls({kind: store.section_facts(tx, scopes, section) for kind, section in SECTIONS.items()}, micros(now))
 
-    def judge(self, row: Snapshot, guest: Any) -> Presence:
+    def get_presence(self, row: Snapshot, guest: Any) -> Presence:
         """Return whether a snapshot or backup exists; ``guest`` is its guest's row, None if never reported."""
         if row.state not in LIVING:
             return Presence(False, row.state_at, self._age(row.state_at))

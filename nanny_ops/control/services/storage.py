@@ -12,7 +12,7 @@ from nanny_ops.protocol.inventory import StorageReport
 
 Rows = dict[tuple[str, str], Storage]
 #: A storage is full from the first ratio on, until it is below the second, so that small changes cause no events.
-FULL, RELIEVED = 0.90, 0.85
+FULL, NO_LONGER_FULL = 0.90, 0.85
 
 
 def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str, at: int) -> list[Change]:
@@ -72,7 +72,7 @@ def _full_since(row: Storage, before: int | None, at: int) -> int | None:
     part = row.used / row.total
     if before is None:
         return at if part >= FULL else None
-    return before if part >= RELIEVED else None
+    return before if part >= NO_LONGER_FULL else None
 
 
 def _change(row: Storage) -> Change:

@@ -14,7 +14,7 @@ from nanny_ops.control.services import account, audit, data_handover
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.agent import seen_by
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.scheduled_scan import SURVEYOR
+from nanny_ops.control.services.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import operation as orders
 from nanny_ops.control.store import proxmox as things
@@ -186,7 +186,7 @@ def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
     known = things.known_cluster(tx, team_id, own.cluster_id, own.cluster_name)
     if known is None:
         return own.id
-    data_handover.bring(tx, own.id, known.id, known.id)
+    data_handover.merge_scope(tx, own.id, known.id, known.id)
     things.replace_cluster(tx, own.id, known.id)
     return known.id
 
@@ -194,13 +194,13 @@ def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
 def _settle_orders(tx: Tx, agent_ids: list[str], now: datetime) -> None:
     """Cancel scheduled dry runs that have not started. Raises Conflict if another order is open."""
     found = [order for agent_id in agent_ids for order in orders.open_of(tx, agent_id)]
-    own = [agent for agent in found if agent.created_by == SURVEYOR and agent.status != Status.RUNNING]
-    if left := Counter(agent.kind for agent in found if agent not in own):
+    own = [order for order in found if order.created_by == SCAN_AUTHOR and order.status != Status.RUNNING]
+    if left := Counter(order.kind for order in found if order not in own):
         listed = ", ".join(f"{kind} {number}" for kind, number in sorted(left.items()))
         raise Conflict(f"Orders of these agents have not ended ({listed}); cancel them or wait.", open=dict(left))
-    for agent in own:
+    for order in own:
         reason = "The agent was moved to another team."
-        operations.move(tx, agent, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
+        operations.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
 
 
 def _meant(tx: Tx, person: Person, named: str, who: str) -> tuple[str, users.User]:

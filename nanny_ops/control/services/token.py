@@ -115,7 +115,7 @@ def allowed(tx: Tx, secret: str, peer: str, now: datetime) -> Token:
     found = presented(tx, secret, now)
     if found.kind != "enrollment":
         raise TokenInvalid("This is not an enrolment token.")
-    if found.ranges and not _lies_in(peer, found.ranges):
+    if found.ranges and not _is_in_ranges(peer, found.ranges):
         raise Forbidden("This enrolment token may not be used from this address.")
     return found
 
@@ -197,7 +197,7 @@ def _network(text: str) -> str:
         ) from None
 
 
-def _lies_in(peer: str, ranges: list[str]) -> bool:
+def _is_in_ranges(peer: str, ranges: list[str]) -> bool:
     try:
         address = ipaddress.ip_address(peer)
     except ValueError:

@@ -42,7 +42,7 @@ AnyGuest = inventory.Guest | selection.GuestSummary
 NEVER = "Nobody has looked yet."
 REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
 SILENT = "The agent that scanned it last, on {}, is silent."
-UNHEARD = "No agent reports it now."
+UNREPORTED = "No agent reports it now."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,7 +74,7 @@ class _Known:
         """Return until when a system is supported."""
         key = tuple((system or {}).values())
         if key not in self._ends:
-            self._ends[key] = end_of_life.judge(System(**system) if system else None, self.now.date())
+            self._ends[key] = end_of_life.get_status(System(**system) if system else None, self.now.date())
         return self._ends[key]
 
 
@@ -127,10 +127,10 @@ def page(tx: Tx, who: Person, wanted: Wanted, limit: int, offset: int, now: date
     clusters = inventory.cluster_names(tx, {pk for pk in places if pk})
     known = _known(tx, who.teams, None, None, clusters, now)
     mute = unreported(tx, guests, now)
-    judged: list[tuple[Assessment, Agent | AnyGuest]] = [(_judge_host(item, known), item) for item in hosts]
-    judged += [(_judge_guest(item, known, unknown=item.id in mute), item) for item in guests]
-    found = judged if wanted == Wanted() else [pair for pair in judged if _fits(pair[0], wanted, known)]
-    found.sort(key=_badness)
+    judged: list[tuple[Assessment, Agent | AnyGuest]] = [(_assess_host(item, known), item) for item in hosts]
+    judged += [(_assess_guest(item, known, unknown=item.id in mute), item) for item in guests]
+    found = judged if wanted == Wanted() else [pair for pair in judged if _matches(pair[0], wanted, known)]
+    found.sort(key=_severity)
     return [_row(state, item, known) for state, item in found[offset : offset + limit]], len(found)
 
 
@@ -153,12 +153,12 @@ def assess(
     targets = {host_key(item.id) for item in hosts} | {f"{item.kind}:{item.vmid}" for item in guests}
     # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
     known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= NAMED_AT_ONCE else None, {}, now)
-    return {item.id: _judge_host(item, known) for item in hosts} | {
-        item.id: _judge_guest(item, known, unknown=item.id in mute) for item in guests
+    return {item.id: _assess_host(item, known) for item in hosts} | {
+        item.id: _assess_guest(item, known, unknown=item.id in mute) for item in guests
     }
 
 
-def words(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
+def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
     """Return what a target runs: the system and version that a scan found, followed by what is ``reported``.
 
     Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
@@ -191,7 +191,7 @@ def _known(
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
     """Return the guests that no agent reports now."""
-    return reporting_agents.mute(tx, "guest", guests, micros(now)) | {
+    return reporting_agents.unreported_ids(tx, "guest", guests, micros(now)) | {
         item.id for item in guests if item.unknown_since is not None
     }
 
@@ -238,16 +238,16 @@ def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, n
     change.emit(tx, where, [event], micros(now))
 
 
-def _judge_host(agent: Agent, known: _Known) -> Assessment:
+def _assess_host(agent: Agent, known: _Known) -> Assessment:
     unknown = agent.last_seen is not None and is_silent(agent, known.now)
-    return _judge(known, (agent.cluster_pk or agent.id, host_key(agent.id)), unknown=unknown)
+    return _assess(known, (agent.cluster_pk or agent.id, host_key(agent.id)), unknown=unknown)
 
 
-def _judge_guest(guest: AnyGuest, known: _Known, *, unknown: bool) -> Assessment:
-    return _judge(known, (guest.scope, f"{guest.kind}:{guest.vmid}"), unknown=unknown)
+def _assess_guest(guest: AnyGuest, known: _Known, *, unknown: bool) -> Assessment:
+    return _assess(known, (guest.scope, f"{guest.kind}:{guest.vmid}"), unknown=unknown)
 
 
-def _judge(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
+def _assess(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
     """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
     kept = known.upkeep.get(key)
     if kept is None:
@@ -259,7 +259,7 @@ def _judge(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
     state, why = _state(kept, waits, known.instant)
     is_silent_now = scanner is not None and scanner.id in known.silent
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
-        doubt = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNHEARD
+        doubt = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, why = "unknown", f"{doubt} {why}".strip()
     return Assessment(kept, waits, state, why)
 
@@ -303,7 +303,7 @@ def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str
     return "pending" if waits.count else "up_to_date", kept.trouble
 
 
-def _fits(found: Assessment, wanted: Wanted, known: _Known) -> bool:
+def _matches(found: Assessment, wanted: Wanted, known: _Known) -> bool:
     return (
         wanted.state in ("", found.state)
         and (not wanted.support or wanted.support == known.support(found.kept.body.get("system")).state)
@@ -312,7 +312,7 @@ def _fits(found: Assessment, wanted: Wanted, known: _Known) -> bool:
     )
 
 
-def _badness(pair: tuple[Assessment, Agent | AnyGuest]) -> tuple[bool, int, int, str]:
+def _severity(pair: tuple[Assessment, Agent | AnyGuest]) -> tuple[bool, int, int, str]:
     found, target = pair
     name = target.hostname if isinstance(target, Agent) else target.name
     return found.state != "pending", -(found.security or 0), -(found.pending or 0), name

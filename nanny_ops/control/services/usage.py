@@ -21,18 +21,18 @@ COLUMNS = (*SHARED, *COUNTERS, *OF_NODES)
 Rows = Iterator[tuple[str, dict[str, float | None]]]
 
 
-def packed(report: InventoryReport, speaks_for: Callable[[str], bool]) -> bytes | None:
+def packed(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> bytes | None:
     """Return the packed usage in a report, for nodes where its agent is authoritative; None if it has none."""
-    rows = [*_guests(report, speaks_for), *_nodes(report, speaks_for), *_storages(report, speaks_for)]
+    rows = [*_guests(report, is_authoritative), *_nodes(report, is_authoritative), *_storages(report, is_authoritative)]
     return series.pack(series.of_rows(rows, COLUMNS)) if rows else None
 
 
-def hours(report: InventoryReport, speaks_for: Callable[[str], bool]) -> bytes | None:
+def hours(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> bytes | None:
     """Return the packed averages of guests' last hours, in columns that begin with ``hour_``."""
     rows = {
         guest_key(usage.kind, usage.vmid): {f"hour_{name}": getattr(usage.hour, name) for name in OF_HOURS}
         for usage in report.usage
-        if usage.hour is not None and speaks_for(usage.node)
+        if usage.hour is not None and is_authoritative(usage.node)
     }
     names = tuple(f"hour_{name}" for name in OF_HOURS)
     return series.pack(series.of_rows(rows.items(), names)) if rows else None
@@ -67,22 +67,22 @@ def storage_key(node: str, name: str) -> str:
     return f"storage/{node}/{name}"
 
 
-def _guests(report: InventoryReport, speaks_for: Callable[[str], bool]) -> Rows:
+def _guests(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> Rows:
     for usage in report.usage:
-        if usage.status != "unknown" and speaks_for(usage.node):
+        if usage.status != "unknown" and is_authoritative(usage.node):
             yield guest_key(usage.kind, usage.vmid), _values(usage, (*SHARED, *COUNTERS))
 
 
-def _nodes(report: InventoryReport, speaks_for: Callable[[str], bool]) -> Rows:
+def _nodes(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> Rows:
     for usage in report.node_usage:
-        if usage.status == "online" and speaks_for(usage.node):
+        if usage.status == "online" and is_authoritative(usage.node):
             load = usage.load[0] if usage.load else None
             yield node_key(usage.node), {**_values(usage, (*SHARED, "swap", "maxswap", "iowait")), "load": load}
 
 
-def _storages(report: InventoryReport, speaks_for: Callable[[str], bool]) -> Rows:
+def _storages(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> Rows:
     for storage in report.storages:
-        if storage.total and speaks_for(storage.node):
+        if storage.total and is_authoritative(storage.node):
             yield storage_key(storage.node, storage.storage), {"disk": storage.used, "maxdisk": storage.total}
 
 

@@ -155,7 +155,7 @@ def verify(tx: Tx, behind: int = 0) -> Verdict:
     return _compared(tx, Verdict(count, prev), expected - 1)
 
 
-def is_there(tx: Tx) -> bool:
+def has_table(tx: Tx) -> bool:
     """Check whether the database is new enough to have an audit log."""
     return inspect(tx.connection).has_table(audit.name)
 

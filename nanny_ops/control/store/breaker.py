@@ -43,7 +43,7 @@ def some(tx: Tx, ids: Collection[str]) -> dict[str, Breaker]:
     return {row.agent_id: Breaker(**row._mapping) for row in found}
 
 
-def untold(tx: Tx, failures: int, limit: int) -> list[Breaker]:
+def unannounced(tx: Tx, failures: int, limit: int) -> list[Breaker]:
     """Return breakers that have reached this many failures and were not announced yet."""
     chosen = select(rows).where((rows.c.failures >= failures) & rows.c.opened_at.is_(None)).limit(limit)
     return [Breaker(**row._mapping) for row in tx.connection.execute(tx.held(chosen, pass_over=True))]

@@ -5,7 +5,7 @@ from typing import Any
 from sqlalchemy import ColumnElement, Select, func, select
 
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.lease import UNBEGUN
+from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import agents, operations
 
@@ -25,7 +25,9 @@ def running(tx: Tx, scope: str, now: int) -> list[Operation]:
 
 def asking(tx: Tx, scope: str, now: int, asked_since: int) -> list[Operation]:
     """Return the patches that have asked to start since an instant and must wait, the oldest first."""
-    waits = operations.c.status.in_(UNBEGUN) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+    waits = (
+        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+    )
     oldest = _within(scope).where(waits).order_by(operations.c.created_at, operations.c.id)
     return _of(tx, oldest.limit(ASKING))
 

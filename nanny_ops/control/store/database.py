@@ -55,7 +55,7 @@ DROPPED_AT_ONCE = 5000
 UNSTORABLE = "A value in the request is one that the database cannot hold."
 #: PostgreSQL's codes for a transaction that it rolled back in a conflict (deadlock, serialization), and the number of
 #: attempts.
-VICTIM, TRIES = frozenset({"40P01", "40001"}), 3
+CONFLICT_CODES, TRIES = frozenset({"40P01", "40001"}), 3
 CLOSED = "The control plane is shutting down."
 #: Savepoints for single writes of a commit; plain SQL, since an object for each costs more than the statement.
 _MARK, _KEEP, _BACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
@@ -219,7 +219,7 @@ class Database:
                 for work in group:
                     self._commit([work])
                 return
-            if tries > 1 and getattr(getattr(error, "orig", None), "sqlstate", None) in VICTIM:
+            if tries > 1 and getattr(getattr(error, "orig", None), "sqlstate", None) in CONFLICT_CODES:
                 self._commit(group, tries - 1)
                 return
             group[0].error = _translate(error)

@@ -22,8 +22,8 @@ _BEGIN = text("SELECT pg_advisory_xact_lock(:lock), pg_notify(:channel, :process
 ADD, ADD_FOR_ORDER = insert(events), insert(order_events)
 COLUMNS = [events.c[name] for name in ("seq", "team_id", "topic", "subject", "kind", "payload", "at")]
 LAST = select(func.max(events.c.seq))
-BEHIND = select(*COLUMNS).where(events.c.seq > bindparam("seq")).order_by(events.c.seq).limit(bindparam("most"))
-BEHIND_OF = BEHIND.where(events.c.subject == bindparam("subject"))
+AFTER = select(*COLUMNS).where(events.c.seq > bindparam("seq")).order_by(events.c.seq).limit(bindparam("most"))
+AFTER_OF = AFTER.where(events.c.subject == bindparam("subject"))
 BOUNDS = select(select(func.min(events.c.seq)).scalar_subquery(), LAST.scalar_subquery())
 CHANGED = (
     select(order_events.c.seq, order_events.c.order_id)
@@ -150,7 +150,7 @@ def after(
     tx: Tx, seq: int, limit: int, subject: str | None = None, subjects: Collection[str] | None = None
 ) -> list[Event]:
     """Return events after ``seq`` in order, of one subject, of several or of all."""
-    query = BEHIND if subject is None else BEHIND_OF
+    query = AFTER if subject is None else AFTER_OF
     if subjects is not None:
         query = query.where(events.c.subject.in_(subjects))
     return [Event(*row) for row in tx.connection.execute(query, {"seq": seq, "most": limit, "subject": subject})]

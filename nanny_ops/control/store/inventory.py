@@ -20,7 +20,7 @@ from nanny_ops.control.store.proxmox_tables import (
     storages,
     tasks,
 )
-from nanny_ops.control.store.reporting_agents import SECOND, unheard
+from nanny_ops.control.store.reporting_agents import SECOND, is_unreported
 from nanny_ops.control.store.tables import agents
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
@@ -186,7 +186,7 @@ def mark_unreported(tx: Tx, now: int) -> int:
     for table in (guests, nodes):
         silent = (agents.c.status == "revoked") | (agents.c.last_seen < now - OFFLINE_AFTER * SECOND)
         last_seen = select(agents.c.last_seen).where((agents.c.id == table.c.reported_by) & silent).scalar_subquery()
-        chosen = table.c.unknown_since.is_(None) & table.c.gone_at.is_(None) & unheard(table, now)
+        chosen = table.c.unknown_since.is_(None) & table.c.gone_at.is_(None) & is_unreported(table, now)
         since = func.coalesce(last_seen, table.c.updated_at)
         marked += tx.connection.execute(update(table).where(chosen).values(unknown_since=since)).rowcount
     return marked

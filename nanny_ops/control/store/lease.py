@@ -9,7 +9,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import agents, operations
 from nanny_ops.protocol.operation import OPEN, Status
 
-UNBEGUN = OPEN - {Status.RUNNING}
+NOT_STARTED = OPEN - {Status.RUNNING}
 #: Waiting orders that are notified at once when their target is free.
 WAITING = 20
 
@@ -36,7 +36,9 @@ def on_target(tx: Tx, scope: str, target: str, now: int) -> Operation | None:
 
 def waiting(tx: Tx, scope: str, target: str, now: int, asked_since: int) -> list[Operation]:
     """Return the orders that have asked for a target since an instant and wait for it, the oldest first."""
-    waits = operations.c.status.in_(UNBEGUN) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+    waits = (
+        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+    )
     oldest = _joined().where(same_target(scope, target) & waits).order_by(operations.c.created_at, operations.c.id)
     return [Operation(**row._mapping) for row in tx.connection.execute(oldest.limit(WAITING))]
 

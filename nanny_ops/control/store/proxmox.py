@@ -31,7 +31,7 @@ from sqlalchemy import (
 )
 
 from nanny_ops.control.store.proxmox_tables import clusters, facts, guests, nodes
-from nanny_ops.control.store.reporting_agents import unheard
+from nanny_ops.control.store.reporting_agents import is_unreported
 from nanny_ops.control.store.tables import agents
 from nanny_ops.control.store.transaction import Tx, total_of
 
@@ -354,7 +354,7 @@ def _chosen(teams: Collection[str], wanted: GuestFilter) -> Condition:
 
 def _is_unknown(table: Table, now: int | None) -> Condition:
     noted = table.c.unknown_since.is_not(None)
-    return noted if now is None else noted | unheard(table, now)
+    return noted if now is None else noted | is_unreported(table, now)
 
 
 def _has_fact(

@@ -18,7 +18,7 @@ TABLES: dict[Noun, Table] = {"cluster": clusters, "node": nodes, "guest": guests
 CHUNK = 500
 
 
-def unheard(table: Table, now: int | ColumnElement[int]) -> ColumnElement[bool]:
+def is_unreported(table: Table, now: int | ColumnElement[int]) -> ColumnElement[bool]:
     """Return the condition under which no agent reports a cluster, node, guest or storage any more.
 
     An agent reports its own node, and the rest of its cluster while it is the cluster's reporter. That ends
@@ -53,32 +53,32 @@ def _left_view(last: FromClause) -> ColumnElement[bool]:
     return (last.c.heard_at > storages.c.updated_at) & select(facts.c.agent_id).where(blind).exists()
 
 
-def mute(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> set[str]:
+def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> set[str]:
     """Return the ids of those objects that no agent reports any more.
 
     Guests with the same node and reporter share the answer, so it is queried once for all of them.
     """
     alike: dict[tuple[str, ...], list[str]] = {}
     for resource in resources:
-        alike.setdefault(_voice(noun, resource), []).append(resource.id)
+        alike.setdefault(_reporting_key(noun, resource), []).append(resource.id)
     first = {ids[0]: ids for ids in alike.values()}
     found: set[str] = set()
     requested = sorted(first)
     for start in range(0, len(requested), CHUNK):
         values = {"ids": requested[start : start + CHUNK], "now": now}
-        for key in tx.connection.execute(_unheard_among(noun), values).scalars():
+        for key in tx.connection.execute(_unreported_among(noun), values).scalars():
             found.update(first[key])
     return found
 
 
 @cache
-def _unheard_among(noun: Noun) -> Executable:
+def _unreported_among(noun: Noun) -> Executable:
     """Build the query once: that takes longer than running it."""
     table = TABLES[noun]
-    chosen = table.c.id.in_(bindparam("ids", expanding=True)) & unheard(table, bindparam("now", type_=BigInteger))
+    chosen = table.c.id.in_(bindparam("ids", expanding=True)) & is_unreported(table, bindparam("now", type_=BigInteger))
     return select(table.c.id).where(chosen)
 
 
-def _voice(noun: Noun, resource: Any) -> tuple[str, ...]:
+def _reporting_key(noun: Noun, resource: Any) -> tuple[str, ...]:
     """Return what decides whether an object is still reported; clusters and storages are judged one by one."""
     return (resource.scope, resource.node, resource.reported_by) if noun == "guest" else (resource.id,)

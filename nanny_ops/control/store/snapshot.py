@@ -134,7 +134,7 @@ def in_use(tx: Tx, rows: Collection[Snapshot], now: int) -> set[str]:
     return found
 
 
-def looks(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[str, str, str], Row[Any]]:
+def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[str, str, str], Row[Any]]:
     """Return the facts of a section by scope, agent and object; an empty object applies to all others."""
     chosen = facts.c.scope.in_(scopes) & (facts.c.section == section)
     rows = tx.connection.execute(select(facts).where(chosen))

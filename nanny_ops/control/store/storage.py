@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from sqlalchemy import ColumnElement, bindparam, delete, false, insert, select, update
 
 from nanny_ops.control.store.proxmox_tables import clusters, storages
-from nanny_ops.control.store.reporting_agents import unheard
+from nanny_ops.control.store.reporting_agents import is_unreported
 from nanny_ops.control.store.transaction import Tx, total_of
 
 
@@ -99,7 +99,7 @@ def _chosen(teams: Collection[str], wanted: StorageFilter) -> ColumnElement[bool
         if value := getattr(wanted, name):
             chosen &= storages.c[name] == value
     if wanted.status:
-        mute: ColumnElement[bool] = false() if wanted.now is None else unheard(storages, wanted.now)
+        mute: ColumnElement[bool] = false() if wanted.now is None else is_unreported(storages, wanted.now)
         same = storages.c.status == wanted.status
         chosen &= (same | mute) if wanted.status == "unknown" else (same & ~mute)
     if wanted.cluster:

@@ -7,7 +7,7 @@ from functools import partial
 
 from fastapi import Response
 
-from nanny_ops.control.api.state import AsPerson, Peer, State, is_still
+from nanny_ops.control.api.state import AsPerson, Peer, State, is_still_authorized
 from nanny_ops.control.api.streams import Stream, StreamResponse
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import live as store
@@ -89,7 +89,7 @@ async def stream_changes(visit: AsVisit, who: AsPerson, peer: Peer) -> Response:
     stream = control.streams.open(peer, owner, None)
     control.streams.share(stream, owner, (), ())
     app.watcher.add(stream, who)
-    return StreamResponse(control.streams, stream, partial(is_still, visit.request, who))
+    return StreamResponse(control.streams, stream, partial(is_still_authorized, visit.request, who))
 
 
 def _frame(scope: str, at: int) -> bytes:

@@ -50,7 +50,7 @@ class Api:
     #: What runs in virtual machines.
     programs: Programs = field(default_factory=Programs)
     #: Lists come in another order each time, as from Perl's hashes.
-    dice: random.Random = field(default_factory=lambda: random.Random(0))
+    rng: random.Random = field(default_factory=lambda: random.Random(0))
 
     def __post_init__(self) -> None:
         """Read the release's calls."""
@@ -136,7 +136,7 @@ class Api:
 
     def shuffled(self, rows: list[Row]) -> list[Row]:
         """Return the rows in a random order."""
-        self.dice.shuffle(rows)
+        self.rng.shuffle(rows)
         return rows
 
 

@@ -93,7 +93,7 @@ def build(release: str, naming: Naming) -> Rig:
         Tasks(lambda: NOW, Hurried(), lambda work: work()),
         routes.ROUTES,
         lambda: NOW,
-        dice=random.Random(1),
+        rng=random.Random(1),
     )
     rig = Rig(release, naming, api)
     rig_guest.add(cluster, naming)

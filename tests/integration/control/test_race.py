@@ -14,7 +14,7 @@ from nanny_ops.control.services import breaker, lease, relocation
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import package_exception as exceptions
 from nanny_ops.control.services import patch_batch as batches
-from nanny_ops.control.services.breaker import Rest
+from nanny_ops.control.services.breaker import Pause
 from nanny_ops.control.services.capacity import Bounds
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import inventory, schema, storage
@@ -168,14 +168,14 @@ def test_one_target_has_one_order_and_one_order_one_claim(planes: Planes) -> Non
 
 
 def test_all_failures_count_and_one_order_is_tried_after_the_rest(planes: Planes) -> None:
-    wide, pause = Bounds(99, 99, 99, Rest(3)), Rest().pause
+    wide, pause = Bounds(99, 99, 99, Pause(3)), Pause().pause
     keys = [planes.place(f"lxc:{500 + number}") for number in range(6)]
     planes.at_once(*(asks(key, wide) for key in keys))
     planes.at_once(*(ends(planes, key, Outcome.AGENT_ERROR) for key in keys))
     found = planes.one.read_now(lambda tx: breaker.store.get(tx, A1.id))
     assert found is not None
     assert found.failures == len(keys)
-    told = planes.at_once(*(lambda tx: len(breaker.sweep(tx, Rest(3), NOW)) for _ in range(4)))
+    told = planes.at_once(*(lambda tx: len(breaker.sweep(tx, Pause(3), NOW)) for _ in range(4)))
     assert sum(one for one in told if isinstance(one, int)) == 1
     waiting = [planes.place(f"lxc:{600 + number}", batch_id="batch-1") for number in range(5)]
     planes.at_once(*(asks(key, wide, now=NOW + pause) for key in waiting))

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from typer.testing import CliRunner
 
-from nanny_ops.cli.certificate import Shelf, app
+from nanny_ops.cli.certificate import CertificateDirectory, app
 from nanny_ops.control.services.certificate import names_of
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.clock import now
@@ -69,7 +69,7 @@ def test_a_certificate_that_was_given_earlier_is_replaced(tmp_path: Path) -> Non
 
 def test_without_a_name_there_is_none_to_make_one_for(tmp_path: Path) -> None:
     with pytest.raises(SettingsError, match="give --name"):
-        Shelf(tmp_path, "root").renew([], now())
+        CertificateDirectory(tmp_path, "root").renew([], now())
 
 
 def test_it_is_shown_with_what_agents_need(tmp_path: Path) -> None:

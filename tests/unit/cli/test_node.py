@@ -205,14 +205,14 @@ def test_an_agent_with_an_enrolment_token_registers_by_itself_and_once(
     server.answers["/api/auth"] = lambda _body: (200, {**granted, "agent_id": "agent-1"})
     dependencies = Dependencies(machine=machine.machine)
     for _ in range(2):
-        node._obtain_unasked(machine.settings, dependencies)
+        node._register_unattended(machine.settings, dependencies)
         assert machine.store.load().agent_id == "agent-1"
     assert [body["action"] for _, body in server.seen] == ["register-with-token"]
     assert capsys.readouterr().out == ""
 
 
 def test_without_a_token_nobody_is_asked(machine: Machine, server: Server) -> None:
-    node._obtain_unasked(machine.settings, Dependencies(machine=machine.machine))
+    node._register_unattended(machine.settings, Dependencies(machine=machine.machine))
     assert server.seen == []
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.cli import node_restart
-from nanny_ops.cli.node_restart import AGAIN, Restart
+from nanny_ops.cli.node_restart import RESTART_EXIT_CODE, Restart
 from nanny_ops.machine import trial
 from nanny_ops.machine.update_verbs import SwitchUpdate
 from tests.fakes.versions import make_prefix
@@ -13,14 +13,14 @@ from tests.fakes.versions import make_prefix
 
 def test_without_a_wish_the_code_stays_and_with_one_systemd_starts_it_again() -> None:
     assert [Restart(versions=None).end(code, {}) for code in (0, 2)] == [0, 2]
-    assert Restart(versions=None, wanted=True).end(0, {"INVOCATION_ID": "x"}) == AGAIN
+    assert Restart(versions=None, wanted=True).end(0, {"INVOCATION_ID": "x"}) == RESTART_EXIT_CODE
 
 
 def test_a_version_on_trial_that_fails_is_started_again_whatever_its_code(tmp_path: Path) -> None:
     versions = make_prefix(tmp_path / "prefix", node_restart.running())
     trial.begin(versions, SwitchUpdate(order_id="o", claim="", sha256="0"), node_restart.running())
     systemd = {"INVOCATION_ID": "x"}
-    assert [Restart(versions=versions).end(code, systemd) for code in (0, 2)] == [0, AGAIN]
+    assert [Restart(versions=versions).end(code, systemd) for code in (0, 2)] == [0, RESTART_EXIT_CODE]
     trial.confirm(versions)
     assert Restart(versions=versions).end(2, systemd) == 2
 

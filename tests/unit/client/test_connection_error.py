@@ -122,7 +122,7 @@ def test_a_confirmed_certificate_is_remembered_by_its_authority(
     assert list(tmp_path.iterdir()) == []
     done = sign_in(tmp_path, url, "--trust", typed="y\npassword\n")
     assert done.exit_code == 0, done.output
-    assert trusted_ca.look(url).sha256 in done.output
+    assert trusted_ca.fetch_certificate(url).sha256 in done.output
     assert trusted_ca.find({"XDG_CONFIG_HOME": str(tmp_path)}, url).strip() == signer.certificate.decode().strip()
     assert trusted_ca.find({"XDG_CONFIG_HOME": str(tmp_path)}, "https://127.0.0.1:1") == ""
     assert sign_in(tmp_path, url, "--password-stdin", typed="password\n").exit_code == 0
@@ -130,7 +130,7 @@ def test_a_confirmed_certificate_is_remembered_by_its_authority(
 
 def test_a_fingerprint_is_compared(secured: str, tmp_path: Path) -> None:
     url = f"https://{secured}"
-    right = trusted_ca.look(url).sha256.upper()
+    right = trusted_ca.fetch_certificate(url).sha256.upper()
     spaced = ":".join(right[place : place + 2] for place in range(0, len(right), 2))
     assert sign_in(tmp_path, url, "--fingerprint", spaced, "--password-stdin", typed="p\n").exit_code == 0
     wrong = sign_in(tmp_path, url, "--fingerprint", "00" * 32, "--password-stdin", typed="p\n")

@@ -1,12 +1,12 @@
 """What a drawn installation has beside nodes and guests."""
 
-from nanny_ops.lab.fixtures import furnish
+from nanny_ops.lab.fixtures import populate
 from tests.unit.lab.pve.pretended import NOW, Asking, asking
 
 
 def furnished(seed: int = 1) -> Asking:
     made = asking()
-    furnish(made.api.cluster, seed, NOW)
+    populate(made.api.cluster, seed, NOW)
     return made
 
 

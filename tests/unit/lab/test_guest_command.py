@@ -54,7 +54,7 @@ def test_json_is_printed_as_perl_does() -> None:
 
 
 def test_options_are_those_of_the_schema() -> None:
-    look = guest_command.look_in_schema("8.4", "lxc")
+    look = guest_command.schema_lookup("8.4", "lxc")
     assert (look("set", "memory"), look("set", "net3"), look("set", "onboot"), look("set", "frob")) == (
         False,
         False,

@@ -47,9 +47,9 @@ def test_tools_run_in_the_machine() -> None:
     made.create(Path("/elsewhere"), "web1")
     assert machine.told[-1][-4:] == ("lab-101", "create", "/srv/guest", "web1")
     made.keep("s1")
-    made.bring_back("s1")
+    made.restore("s1")
     made.drop("s1")
-    assert [one[-2] for one in machine.told[-3:]] == ["keep", "bring_back", "drop"]
+    assert [one[-2] for one in machine.told[-3:]] == ["keep", "restore", "drop"]
 
 
 def test_a_start_that_fails_says_why() -> None:

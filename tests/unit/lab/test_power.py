@@ -27,7 +27,7 @@ def test_a_machine_is_only_figures(tmp_path: Path) -> None:
 
 def test_a_container_that_is_not_real_is_simulated(tmp_path: Path) -> None:
     hands, guest = power(tmp_path), draft(103, "lxc", "pve1", "ct")
-    assert isinstance(hands.hands(guest), SimulatedGuest)
+    assert isinstance(hands.backend(guest), SimulatedGuest)
     hands.start(guest)
     assert hands.read(guest).running
     hands.stop(guest)
@@ -37,7 +37,7 @@ def test_a_container_that_is_not_real_is_simulated(tmp_path: Path) -> None:
 
 
 def test_a_real_container_is_lxcs(tmp_path: Path) -> None:
-    assert power(tmp_path).hands(draft(101, "lxc", "pve1", "ct", real=True)) == Container(
+    assert power(tmp_path).backend(draft(101, "lxc", "pve1", "ct", real=True)) == Container(
         "nanny-t-101", tmp_path / "lxc"
     )
 
@@ -49,9 +49,9 @@ def test_a_machines_files_are_kept_as_far_as_they_were_made(tmp_path: Path) -> N
     inside.write(machine, "/tmp/f", b"1")
     hands.keep(machine, "one")
     inside.write(machine, "/tmp/f", b"2")
-    hands.bring_back(machine, "one")
+    hands.restore(machine, "one")
     assert inside.read(machine, "/tmp/f") == b"1"
-    hands.bring_back(machine, "none-yet")
+    hands.restore(machine, "none-yet")
     with pytest.raises(FileNotFoundError):
         inside.read(machine, "/tmp/f")
     hands.destroy(machine)

@@ -7,7 +7,7 @@ from proxmoxer import ProxmoxAPI, ResourceException
 
 from nanny_ops.lab.command_line import Refused
 from nanny_ops.lab.lab import Lab
-from nanny_ops.lab.pveum import PVEUM, look_in_schema, written
+from nanny_ops.lab.pveum import PVEUM, schema_lookup, written
 from nanny_ops.machine.run import Done, run
 from tests.lab_fixtures import simulated_lab
 
@@ -59,4 +59,4 @@ def test_a_token_is_shown_as_a_table() -> None:
 @pytest.mark.parametrize("line", ["user token add look@pve", "user add a@pve --colour red", "acl frob /"])
 def test_other_lines_are_refused(line: str) -> None:
     with pytest.raises(Refused):
-        PVEUM.parse(line.split(), look_in_schema("8.4"))
+        PVEUM.parse(line.split(), schema_lookup("8.4"))

@@ -20,9 +20,9 @@ def test_each_release_has_an_image_that_is_taken_as_it_is(tmp_path: Path, monkey
 
 def test_a_prepared_root_goes_by_another_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module.rpm_repository, "lay_rpm_repository", lambda root: None)
-    for relative in module.TELLTALES:
+    for relative in module.DEBIAN_MARKERS:
         (tmp_path / relative).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / relative).touch()
     module._prepare(tmp_path, module.RELEASES["fedora"])
     assert "ID=fedora" in (tmp_path / "etc/os-release").read_text()
-    assert [name for name in module.TELLTALES if (tmp_path / name).exists()] == []
+    assert [name for name in module.DEBIAN_MARKERS if (tmp_path / name).exists()] == []

@@ -125,8 +125,8 @@ def test_its_files_can_be_kept_and_brought_back(guest: SimulatedGuest) -> None:
     guest.keep("s1")
     note.write_text("after")
     (guest.rootfs / "root/new").write_text("")
-    guest.bring_back("s1")
+    guest.restore("s1")
     assert (note.read_text(), (guest.rootfs / "root/new").exists()) == ("before", False)
     guest.drop("s1")
     with pytest.raises(FileNotFoundError):
-        guest.bring_back("s1")
+        guest.restore("s1")

@@ -80,7 +80,7 @@ def test_a_wish_is_fulfilled_once(tmp_path: Path) -> None:
     switched: list[tuple[str, bool]] = []
     yard = SimpleNamespace(switch=lambda name, on: switched.append((name, on)))
     for wish in ("cut a", "boot a"):
-        (tmp_path / testbed_keeper.WISH).write_text(wish)
+        (tmp_path / testbed_keeper.REQUEST).write_text(wish)
         testbed_keeper.fulfil(tmp_path, yard)  # type: ignore[arg-type]
         testbed_keeper.fulfil(tmp_path, yard)  # type: ignore[arg-type]
     assert switched == [("a", False), ("a", True)]
@@ -96,4 +96,4 @@ def test_only_a_machine_of_a_yard_that_stands_is_switched(tmp_path: Path) -> Non
     Process.of(os.getpid()).write(tmp_path / testbed_keeper.PROCESS)
     with pytest.raises(SettingsError, match="no machine 'b'"):
         testbed_keeper.switch(tmp_path, "cut", "b")
-    assert not (tmp_path / testbed_keeper.WISH).exists()
+    assert not (tmp_path / testbed_keeper.REQUEST).exists()

@@ -52,7 +52,7 @@ def _fetch(worker: Worker, *, busy: bool) -> None:
     worker.say("starting apt-get update")
     if busy:
         raise Refusal(500, "command 'apt-get update' failed: exit code 100")
-    worker.take(FETCHING)
+    worker.spend(FETCHING)
 
 
 def versions(api: Api, _call: Call) -> Any:

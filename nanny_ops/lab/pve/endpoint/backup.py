@@ -156,7 +156,7 @@ class _Backup:
 
     def older(self, guest: Guest) -> list[Volume]:
         """Return the guest's backups that count for the retention."""
-        lying = self.api.cluster.storages[self.storage].lying(guest.node)
+        lying = self.api.cluster.storages[self.storage].volumes_on(guest.node)
         return [
             backup
             for backup in lying
@@ -169,7 +169,7 @@ class _Backup:
         gone = retention.outdated(self.keep, self.older(guest))
         for backup in gone:
             self.info(f"removing backup '{backup.volid}'")
-            self.api.cluster.storages[self.storage].lying(guest.node).remove(backup)
+            self.api.cluster.storages[self.storage].volumes_on(guest.node).remove(backup)
         self.info(f"pruned {len(gone)} backup(s){' not covered by keep-retention policy' if gone else ''}")
 
     def dump(self, guest: Guest) -> None:
@@ -238,14 +238,14 @@ class _Backup:
         source = f"/proc/{self.api.cluster.power.read(guest).pid}/root/"
         self.command = f"command 'rsync --stats -h -X -A --numeric-ids -aH --delete {source}/./ {directory}'"
         self.info(f"starting first sync {source} to {directory}")
-        self.worker.take(2)
+        self.worker.spend(2)
         self.info("first sync finished - transferred 255.24M bytes in 2s")
         self.info("suspending guest")
         if not self.api.cluster.power.freeze(guest):
             self.worker.say("WARN: nothing can be frozen where this lab runs; the guest goes on")
         try:
             self.info(f"starting final sync {source} to {directory}")
-            self.worker.take(0.5)
+            self.worker.spend(0.5)
             self.info("final sync finished - transferred 0 bytes in 0s")
         finally:
             self.info("resuming guest")
@@ -254,7 +254,7 @@ class _Backup:
 
     def pack(self, guest: Guest, place: Storage, archive: Volume) -> None:
         read = max(LEAST * 3, guest.disk // 8)
-        self.worker.take(read / READ)
+        self.worker.spend(read / READ)
         self.info(f"Total bytes written: {read} ({read >> 20}MiB, {READ >> 20}MiB/s)")
         self.info(f"archive file size: {archive.size >> 20}MB")
         notes = self.call.text("notes-template").replace("{{guestname}}", guest.name)

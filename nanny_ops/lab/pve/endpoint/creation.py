@@ -36,7 +36,7 @@ def create(api: Api, call: Call) -> Any:
     disk = f"{storage}:{call.vmid}/vm-{call.vmid}-disk-0.raw,size={size or 4}G"
     given = {name: setting.typed("lxc", name, call.text(name)) for name in call.given if name not in _ABOUT}
     for name in [name for name in given if setting.is_network(name)]:
-        given[name] = setting.with_mac("lxc", str(given[name]), setting.fresh_mac(api.dice))
+        given[name] = setting.with_mac("lxc", str(given[name]), setting.fresh_mac(api.rng))
     base: Conf = {"arch": "amd64", "ostype": "debian", "memory": 512, "swap": 512, "hostname": f"CT{call.vmid}"}
     guest = Guest(call.vmid, "lxc", call.node, base | given | {"rootfs": disk}, born=api.clock())
     return power.begin(api, call, "create", partial(_create, api, call, guest, pool))
@@ -49,10 +49,10 @@ def _create(api: Api, call: Call, guest: Guest, pool: Pool | None, worker: Worke
     api.cluster.create(guest)
     try:
         worker.say(f"Formatting '{volume.volid}', fmt=raw size={volume.size} preallocation=off")
-        worker.take(1)
+        worker.spend(1)
         _need_volume(api, guest, template)
         worker.say(f"extracting archive '{template}'")
-        worker.take(3)
+        worker.spend(3)
         api.cluster.power.create(guest)
     except BaseException:
         api.cluster.forget(guest.vmid)
@@ -99,7 +99,7 @@ def _destroy(api: Api, call: Call, worker: Worker) -> None:
     guest, reading = found(api, call)
     if reading.running:
         api.cluster.power.stop(guest)
-    worker.take(1)
+    worker.spend(1)
     if call.flag("purge"):
         worker.say(f"purging {WORD[guest.kind]} {guest.vmid} from related configurations..")
     for pool in api.cluster.pools.values():
@@ -134,7 +134,7 @@ def _copy_of(api: Api, call: Call, guest: Guest, old: Conf) -> Guest:
         fresh = re.sub(rf"\b{guest.vmid}\b", str(newid), str(kept[key])).replace("/base-", "/vm-")
         kept[key] = fresh
     for key in [key for key in kept if setting.is_network(key)]:
-        kept[key] = setting.with_mac(guest.kind, setting.without_mac(str(kept[key])), setting.fresh_mac(api.dice))
+        kept[key] = setting.with_mac(guest.kind, setting.without_mac(str(kept[key])), setting.fresh_mac(api.rng))
     name = "hostname" if guest.kind == "lxc" else "name"
     kept[name] = call.text("hostname" if guest.kind == "lxc" else "name", f"Copy-of-{WORD[guest.kind]}-{guest.name}")
     if call.text("description"):
@@ -148,7 +148,7 @@ def _clone(api: Api, guest: Guest, pool: Pool | None, worker: Worker) -> None:
     try:
         for volume in guest.volumes:
             worker.say(f"create full clone of mountpoint {volume.key} ({volume.volid})")
-            worker.take(2)
+            worker.spend(2)
         api.cluster.power.create(guest)
     except BaseException:
         api.cluster.forget(guest.vmid)

@@ -9,7 +9,7 @@ from nanny_ops.lab.pve.call import Body, Call, Raw
 from nanny_ops.lab.pve.state.task import Task
 
 #: Lines that the services of a node log repeatedly.
-_SAID = (
+_MESSAGES = (
     ("systemd[1]", "Started {unit}."),
     ("pvedaemon[1042]", "starting server"),
     ("pvedaemon[1042]", "starting {n} worker(s)"),
@@ -25,7 +25,7 @@ LINES = 1600
 
 
 def _line(node: str, number: int, *, service: str = "") -> str:
-    lines = [pair for pair in _SAID if pair[0].startswith(service)] or [(f"{service}[1]", "started")]
+    lines = [pair for pair in _MESSAGES if pair[0].startswith(service)] or [(f"{service}[1]", "started")]
     who, text = lines[number % len(lines)]
     minute, second = divmod(number, 60)
     filled = text.format(unit=f"unit-{number % 40}.service", n=number % 9)

@@ -106,7 +106,7 @@ def _copy(api: Api, guest: Guest, worker: Worker, say: Any) -> None:
     try:
         for volume in _local(api, guest):
             say(f"found local volume '{volume.volid}' (in current VM config)")
-            worker.take(volume.size / COPIED)
+            worker.spend(volume.size / COPIED)
             say(f"volume '{volume.volid}' is '{volume.volid}' on the target")
     except BaseException:
         guest.conf.pop("lock", None)

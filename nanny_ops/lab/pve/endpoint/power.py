@@ -90,7 +90,7 @@ def start_now(api: Api, guest: Guest, worker: Worker) -> None:
         if guest.pending:
             guest.apply_pending()
             api.cluster.save(guest, worker.task.pid)
-    worker.take(1)
+    worker.spend(1)
     try:
         api.cluster.power.start(guest)
     except MachineError as error:
@@ -121,7 +121,7 @@ def _stop(api: Api, call: Call, worker: Worker) -> None:
     guest = found(api, call)[0]
     if not call.flag("skiplock"):
         check_lock(guest)
-    worker.take(0.5)
+    worker.spend(0.5)
     api.cluster.power.stop(guest)
     guest.paused = False
 
@@ -151,11 +151,11 @@ def end(api: Api, guest: Guest, worker: Worker, timeout: float, *, force: bool) 
     """
     needs = guest.habits.shutdown_seconds
     patience = timeout if force or guest.kind == "qemu" else 2 * timeout + 5
-    worker.take(min(max(1.0, needs), patience))
+    worker.spend(min(max(1.0, needs), patience))
     if needs <= patience and api.cluster.power.shutdown(guest, timeout):
         return
     if needs <= patience:
-        worker.take(patience)
+        worker.spend(patience)
     if force:
         api.cluster.power.stop(guest)
         return
@@ -215,7 +215,7 @@ def suspend(api: Api, call: Call) -> Any:
 def _suspend(api: Api, call: Call, worker: Worker) -> None:
     guest = found(api, call)[0]
     check_lock(guest)
-    worker.take(1)
+    worker.spend(1)
     if call.flag("todisk"):
         raise Refusal(500, "the lab writes no machine to disk")
     if guest.kind == "qemu":
@@ -229,20 +229,20 @@ def _suspend(api: Api, call: Call, worker: Worker) -> None:
 
 def resume(api: Api, call: Call) -> Any:
     """Begin a task that resumes a suspended machine."""
-    return begin(api, call, "resume", partial(_go_on, api, call, "resume"))
+    return begin(api, call, "resume", partial(_resume, api, call, "resume"))
 
 
 def reset(api: Api, call: Call) -> Any:
     """Begin a task that resets a machine, as its button does."""
-    return begin(api, call, "reset", partial(_go_on, api, call, "reset"))
+    return begin(api, call, "reset", partial(_resume, api, call, "reset"))
 
 
-def _go_on(api: Api, call: Call, verb: str, worker: Worker) -> None:
+def _resume(api: Api, call: Call, verb: str, worker: Worker) -> None:
     guest, reading = found(api, call)
     check_lock(guest)
     if not reading.running:
         raise Refusal(500, f"{WORD[guest.kind]} {guest.vmid} not running")
-    worker.take(0.5)
+    worker.spend(0.5)
     if verb == "reset":
         api.cluster.power.stop(guest)
         api.cluster.power.start(guest)

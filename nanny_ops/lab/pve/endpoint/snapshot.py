@@ -62,7 +62,7 @@ def _create(api: Api, call: Call, worker: Worker) -> None:
     try:
         if guest.kind == "qemu" and reading.running and not guest.habits.saves_state:
             _cannot_save(guest, worker)
-        worker.take(1)
+        worker.spend(1)
         api.cluster.power.keep(guest, name)
         snapshot.take(guest, name, call.text("description"), api.clock())
     finally:
@@ -91,7 +91,7 @@ def _delete(api: Api, call: Call, worker: Worker) -> None:
             snapshot.check_lock(guest)
         _lock(api, guest, "snapshot-delete", worker)
     try:
-        worker.take(1)
+        worker.spend(1)
         api.cluster.power.drop(guest, name)
         snapshot.delete(guest, name)
     finally:
@@ -117,9 +117,9 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
     try:
         if api.cluster.power.read(guest).running:
             api.cluster.power.stop(guest)
-        worker.take(1)
-        api.cluster.power.bring_back(guest, name)
-        snapshot.go_back(guest, name)
+        worker.spend(1)
+        api.cluster.power.restore(guest, name)
+        snapshot.roll_back(guest, name)
     finally:
         _unlock(api, guest, worker)
     if call.flag("start"):
@@ -132,7 +132,7 @@ def _start_again(api: Api, call: Call, guest: Guest) -> None:
 
     def work(worker: Worker) -> None:
         power.start_now(api, guest, worker)
-        worker.take(HELD_AFTER_ROLLBACK)
+        worker.spend(HELD_AFTER_ROLLBACK)
 
     power.begin(api, call, "start", work)
 
@@ -141,7 +141,7 @@ def _await_turn(api: Api, guest: Guest, worker: Worker, complaint: str) -> None:
     if guest.busy_until <= api.clock():
         return
     worker.say("trying to acquire lock...")
-    worker.take(LOCK_PATIENCE)
+    worker.spend(LOCK_PATIENCE)
     if guest.busy_until > api.clock():
         raise Refusal(500, complaint)
 

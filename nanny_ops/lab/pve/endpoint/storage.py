@@ -84,7 +84,7 @@ def _disks(api: Api, call: Call, storage: Storage) -> Iterator[Row]:
 
 def _others(_api: Api, call: Call, storage: Storage) -> Iterator[Row]:
     """Yield templates, images and backups; a backup is visible only to callers that may back the guest up."""
-    for volume in storage.lying(call.node):
+    for volume in storage.volumes_on(call.node):
         backup = volume.content == "backup"
         if backup and not _may_use(call, storage, volume.vmid, "VM.Backup", "Datastore.AllocateSpace"):
             continue

@@ -185,7 +185,7 @@ class Power(Protocol):
     def keep(self, guest: Guest, name: str) -> None:
         """Keep a copy of its disk under a snapshot's name. Raises MachineError."""
 
-    def bring_back(self, guest: Guest, name: str) -> None:
+    def restore(self, guest: Guest, name: str) -> None:
         """Restore the saved disk of a stopped guest. Raises MachineError."""
 
     def drop(self, guest: Guest, name: str) -> None:
@@ -248,7 +248,7 @@ class Figures:
     def keep(self, guest: Guest, name: str) -> None:
         """Do nothing: there is no disk."""
 
-    def bring_back(self, guest: Guest, name: str) -> None:
+    def restore(self, guest: Guest, name: str) -> None:
         """Do nothing."""
 
     def drop(self, guest: Guest, name: str) -> None:

@@ -72,9 +72,9 @@ def is_network(name: str) -> bool:
     return re.fullmatch(r"net\d+", name) is not None
 
 
-def fresh_mac(dice: random.Random) -> str:
+def fresh_mac(rng: random.Random) -> str:
     """Return an address with the prefix that Proxmox VE gives its guests."""
-    return "BC:24:11:" + ":".join(f"{dice.randrange(256):02X}" for _ in range(3))
+    return "BC:24:11:" + ":".join(f"{rng.randrange(256):02X}" for _ in range(3))
 
 
 def with_mac(kind: str, text: str, mac: str) -> str:

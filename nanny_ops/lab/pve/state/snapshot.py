@@ -91,7 +91,7 @@ def delete(guest: Guest, name: str) -> None:
             conf |= {"parent": gone["parent"]} if "parent" in gone else {}
 
 
-def go_back(guest: Guest, name: str) -> None:
+def roll_back(guest: Guest, name: str) -> None:
     """Restore the configuration of a snapshot."""
     old = guest.snapshots[name]
     stays = {key: value for key, value in guest.conf.items() if key in _NOT_KEPT and key != "parent"}

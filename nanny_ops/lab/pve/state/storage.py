@@ -46,7 +46,7 @@ class Storage:
         """Return whether a node has it."""
         return not self.nodes or node in self.nodes
 
-    def lying(self, node: str) -> list[Volume]:
+    def volumes_on(self, node: str) -> list[Volume]:
         """Return its volumes as a node sees them, except guests' disks, which their configurations list."""
         return self.volumes.get("" if self.shared else node, [])
 

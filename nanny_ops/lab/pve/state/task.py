@@ -165,7 +165,7 @@ class Worker:
         self.task.warnings += 1
         self.say(f"WARN: {line}")
 
-    def take(self, seconds: float) -> None:
+    def spend(self, seconds: float) -> None:
         """Let simulated work take time. Raises Interrupted when somebody aborts the task."""
         self.pace.wait(seconds, self.task.interrupted)
         if self.task.interrupted.is_set():

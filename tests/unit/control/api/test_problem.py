@@ -10,7 +10,7 @@ from fastapi.routing import APIRoute
 from starlette.requests import Request
 
 from nanny_ops.control.api import state
-from nanny_ops.control.api.problem import demand, flat_addresses, from_validation, reads_flat
+from nanny_ops.control.api.problem import check_choice, flat_addresses, from_validation, reads_flat
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import BadRequest, UnknownAction, ValidationFailed
 from tests.routers import ROUTERS
@@ -98,7 +98,7 @@ def test_a_value_that_is_no_choice_is_told_with_the_choices(kind: str) -> None:
 
 
 def test_a_filter_that_takes_any_text_is_checked_too() -> None:
-    demand("kind", "", ["guest"])
-    demand("kind", "guest", ["guest"])
+    check_choice("kind", "", ["guest"])
+    check_choice("kind", "guest", ["guest"])
     with pytest.raises(ValidationFailed, match="'gest' is not one of guest"):
-        demand("kind", "gest", ["guest"])
+        check_choice("kind", "gest", ["guest"])

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from starlette.requests import Request
 
-from nanny_ops.control.api.state import bearer, is_still, person
+from nanny_ops.control.api.state import bearer, is_still_authorized, person
 from nanny_ops.control.app import create_app, make_state, prepare
 from nanny_ops.control.services import user as users
 from nanny_ops.control.services.principal import TEAM_HEADER
@@ -57,10 +57,10 @@ async def test_who_follows_is_known_until_the_token_ends_or_its_rights_change(tm
     request = Request({"type": "http", "method": "GET", "path": "/", "headers": headers, "app": app})
     who = await person(request)
     state.clock = lambda: began + timedelta(minutes=59)
-    assert await is_still(request, who)
+    assert await is_still_authorized(request, who)
     state.clock = lambda: began + timedelta(minutes=61)
-    assert not await is_still(request, who)
+    assert not await is_still_authorized(request, who)
     state.clock = lambda: began + timedelta(minutes=30)
     state.database.write_now(lambda tx: teams.leave(tx, made.id, teams.DEFAULT))
-    assert not await is_still(request, who)
+    assert not await is_still_authorized(request, who)
     state.database.close()

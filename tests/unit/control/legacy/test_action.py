@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nanny_ops.control.legacy.action import ACTIONS, WORDS, read_action
+from nanny_ops.control.legacy.action import ACTIONS, ERROR_MESSAGES, read_action
 from nanny_ops.errors import AuthorizationPending, SlowDown, Unavailable
 
 
@@ -43,7 +43,7 @@ def test_any_body_is_of_one_dialect(body: Any) -> None:
 def test_what_passes_is_no_reason_to_give_up_polling() -> None:
     passing = {AuthorizationPending, SlowDown, Unavailable}
     for waiting in passing:
-        assert "device not authorized" in WORDS["register", waiting][1]
-    final = [word for (_, kind), (_, word) in WORDS.items() if kind not in passing]
+        assert "device not authorized" in ERROR_MESSAGES["register", waiting][1]
+    final = [word for (_, kind), (_, word) in ERROR_MESSAGES.items() if kind not in passing]
     assert not [word for word in final if "device not authorized" in word]
-    assert {action for action, _ in WORDS} <= set(ACTIONS)
+    assert {action for action, _ in ERROR_MESSAGES} <= set(ACTIONS)

@@ -20,7 +20,7 @@ def told(*events: dict[str, Any], secrets: tuple[str, ...] = ()) -> list[Playboo
     found: list[PlaybookEvent] = []
     account = RunRecorder(found.append, secrets)
     for event in events:
-        account.take(event)
+        account.handle(event)
     return found
 
 
@@ -62,10 +62,10 @@ def test_events_are_bounded_and_failures_still_told(monkeypatch: pytest.MonkeyPa
     found: list[PlaybookEvent] = []
     account = RunRecorder(found.append)
     for _ in range(20):
-        account.take(host(res={}))
+        account.handle(host(res={}))
     for _ in range(5):
-        account.take(host("runner_on_failed", res={"msg": "no"}))
-    account.take({"event": "playbook_on_stats", "event_data": {"ok": {"pve1": 20}, "failures": {"pve1": 5}}})
+        account.handle(host("runner_on_failed", res={"msg": "no"}))
+    account.handle({"event": "playbook_on_stats", "event_data": {"ok": {"pve1": 20}, "failures": {"pve1": 5}}})
     assert [one.state for one in found].count("ok") == 10
     assert [one.state for one in found].count("failed") == 3
     assert found[-1].kind == "stats"

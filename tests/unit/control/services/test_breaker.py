@@ -21,7 +21,7 @@ from nanny_ops.protocol.operation import Outcome, Status
 from tests.unit.control.services.test_capacity import began, claimed
 from tests.unit.control.services.test_lease import FAR, OPERATOR, VIEWER, Plane, filled
 
-PAUSE = service.Rest().pause
+PAUSE = service.Pause().pause
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ def test_a_person_resumes_a_node(plane: Plane) -> None:
     for _ in range(3):
         fail(plane)
     waiting = batched(plane, 1)
-    shown = plane.database.read_now(lambda tx: service.resting(tx, [FAR.id], service.Rest(), plane.now))
+    shown = plane.database.read_now(lambda tx: service.paused_nodes(tx, [FAR.id], service.Pause(), plane.now))
     assert (shown[FAR.id].failures, shown[FAR.id].trial) == (3, False)
     with pytest.raises(Forbidden):
         plane.database.write_now(lambda tx: service.resume(tx, VIEWER, FAR.id, plane.now))
@@ -97,7 +97,7 @@ def test_a_person_resumes_a_node(plane: Plane) -> None:
     for _ in range(2):
         plane.database.write_now(lambda tx: service.resume(tx, OPERATOR, FAR.id, plane.now))
     assert began(plane, waiting, FAR)
-    assert plane.database.read_now(lambda tx: service.resting(tx, [FAR.id], service.Rest(), plane.now)) == {}
+    assert plane.database.read_now(lambda tx: service.paused_nodes(tx, [FAR.id], service.Pause(), plane.now)) == {}
 
 
 def _stranger() -> Person:
@@ -119,7 +119,7 @@ def told(plane: Plane) -> list[tuple[str, str, str]]:
 
 
 def swept(plane: Plane) -> int:
-    return len(plane.database.write_now(lambda tx: service.sweep(tx, service.Rest(), plane.now)))
+    return len(plane.database.write_now(lambda tx: service.sweep(tx, service.Pause(), plane.now)))
 
 
 def test_people_are_told_once_that_a_node_rests_and_who_has_ended_it(plane: Plane) -> None:

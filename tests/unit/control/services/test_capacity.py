@@ -10,7 +10,7 @@ import pytest
 
 from nanny_ops.control.services import lease
 from nanny_ops.control.services.capacity import LAST, Bounds
-from nanny_ops.control.services.lease import PLACE
+from nanny_ops.control.services.lease import QUEUE_HOLD
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import inventory, storage
 from nanny_ops.control.store import operation as rows
@@ -67,7 +67,7 @@ def test_a_node_and_a_cluster_have_a_bound_and_the_oldest_goes_first(plane: Plan
 
 
 def test_who_is_told_to_wait_asks_again_before_it_loses_its_place(plane: Plane) -> None:
-    assert LAST < PLACE
+    assert LAST < QUEUE_HOLD
     for number in range(60):
         said = ask(plane, plane.place(target=f"lxc:{100 + number}"))
         if isinstance(said, Later):
@@ -82,7 +82,7 @@ def test_an_older_one_that_waits_for_its_own_target_or_asks_no_more_stops_nobody
     assert not began(plane, late)
     youngest = plane.place(target="lxc:4")
     claimed(plane, other)
-    plane.now += timedelta(seconds=PLACE + 1)
+    plane.now += timedelta(seconds=QUEUE_HOLD + 1)
     assert began(plane, youngest), "the agent of the older one has not asked for long"
 
 

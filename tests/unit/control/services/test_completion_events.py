@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.services import completion_events
 from nanny_ops.control.services.change import subject
 from nanny_ops.control.services.event import page
-from nanny_ops.control.services.scheduled_scan import SURVEYOR
+from nanny_ops.control.services.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.operation import Operation
@@ -56,4 +56,4 @@ def test_the_end_of_every_kind_is_found_by_it(database: Database, now: datetime,
 
 
 def test_scheduled_checks_are_quiet() -> None:
-    assert SURVEYOR in completion_events.QUIET
+    assert SCAN_AUTHOR in completion_events.QUIET

@@ -140,7 +140,7 @@ def test_an_exclusion_wins_over_only_and_the_result_tells_why(site: Database, no
         left=[RemainingPackage(name="nginx", why="excluded"), RemainingPackage(name="vim", why="not_upgradable")]
     )
     said = ResultMetadata(operation_id=order.id, success=True, claim="c", report=report)
-    site.write_now(lambda tx: result.take(tx, AGENT, order.id, said, "r", now))
+    site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, "r", now))
     told = site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now)).report
     assert told is not None
     assert [(one.name, one.why, one.reason) for one in told.left] == [
@@ -154,12 +154,12 @@ def test_of_what_an_exception_leaves_a_dry_run_says_nothing(site: Database, now:
     begins(site, now, first)
     change = PackageChange(name="nginx", old_version="1", version="2")
     said = ResultMetadata(operation_id=first.id, success=True, claim="c", package_list=[change])
-    site.write_now(lambda tx: result.take(tx, AGENT, first.id, said, "r", now))
+    site.write_now(lambda tx: result.ingest(tx, AGENT, first.id, said, "r", now))
     second = placed(site, now, mode="dry-run")
     add(site, now, "nginx")
     begins(site, now, second)
     site.write_now(
-        lambda tx: result.take(tx, AGENT, second.id, replace(said, operation_id=second.id, package_list=[]), "s", now)
+        lambda tx: result.ingest(tx, AGENT, second.id, replace(said, operation_id=second.id, package_list=[]), "s", now)
     )
     kept = site.read_now(lambda tx: service.current(tx, [row(site, second)], now))
     assert kept == [row(site, second)]

@@ -66,7 +66,7 @@ class Plane:
     def ends(self, operation_id: str, agent: HostAgent = ONE, receipt: str = "r", **said: object) -> Operation:
         """Report a success."""
         metadata = ResultMetadata(operation_id=operation_id, success=True, **said)  # type: ignore[arg-type]
-        taken = self.database.write_now(lambda tx: result.take(tx, agent, operation_id, metadata, receipt, self.now))
+        taken = self.database.write_now(lambda tx: result.ingest(tx, agent, operation_id, metadata, receipt, self.now))
         return taken.operation
 
     def row(self, operation_id: str) -> Operation:
@@ -278,5 +278,5 @@ def test_who_does_not_ask_any_more_loses_its_place(plane: Plane) -> None:
     assert isinstance(plane.ask(silent, "b", TWO), TargetBusy)
     plane.ends(running, lease=lease)
     assert isinstance(plane.ask(patient, "c"), TargetBusy)
-    plane.now += timedelta(seconds=service.PLACE)
+    plane.now += timedelta(seconds=service.QUEUE_HOLD)
     plane.begins(patient, "c")

@@ -50,7 +50,7 @@ def kept(database: Database, **between: Any) -> list[bytes]:
 async def test_the_same_instant_is_written_once(enrolled: Database, now: datetime) -> None:
     readings = service.Readings()
     for raw in (b"1", b"2"):
-        await readings.take(enrolled, MINE, reading(now), raw, now)
+        await readings.ingest(enrolled, MINE, reading(now), raw, now)
     assert kept(enrolled) == [b"1"]
     assert stored(enrolled).last_seen == micros(now)
 
@@ -59,7 +59,7 @@ async def test_history_is_newest_first_and_has_ends(enrolled: Database, now: dat
     readings = service.Readings()
     for minute in range(4):
         at = now + timedelta(minutes=minute)
-        await readings.take(enrolled, MINE, reading(at), str(minute).encode(), now + timedelta(minutes=5))
+        await readings.ingest(enrolled, MINE, reading(at), str(minute).encode(), now + timedelta(minutes=5))
     assert kept(enrolled) == [b"3", b"2", b"1", b"0"]
     ends = {"since": stamp(now + timedelta(minutes=1)), "until": stamp(now + timedelta(minutes=3))}
     assert kept(enrolled, **ends) == [b"2", b"1"]
@@ -70,7 +70,7 @@ async def test_history_is_newest_first_and_has_ends(enrolled: Database, now: dat
 
 async def test_what_the_agent_is_follows_its_readings(enrolled: Database, now: datetime) -> None:
     readings = service.Readings()
-    await readings.take(
+    await readings.ingest(
         enrolled, MINE, reading(now, version="2", kernel_version="6.9", all_ips=["192.0.2.7"]), b"", now
     )
     told = stored(enrolled)
@@ -80,25 +80,25 @@ async def test_what_the_agent_is_follows_its_readings(enrolled: Database, now: d
 
 async def test_an_unchanged_description_is_not_written_again(enrolled: Database, now: datetime) -> None:
     readings, later = service.Readings(), now + timedelta(minutes=1)
-    await readings.take(enrolled, MINE, reading(now, version="2"), b"", now)
+    await readings.ingest(enrolled, MINE, reading(now, version="2"), b"", now)
     enrolled.write_now(lambda tx: agents.change(tx, MINE.id, version="written by hand"))
-    await readings.take(enrolled, MINE, reading(later, version="2"), b"", later)
+    await readings.ingest(enrolled, MINE, reading(later, version="2"), b"", later)
     assert stored(enrolled).version == "written by hand"
 
 
 async def test_a_nul_does_not_reach_a_column(enrolled: Database, now: datetime) -> None:
-    await service.Readings().take(enrolled, MINE, reading(now, version="2\0", kernel_version="7"), b"", now)
+    await service.Readings().ingest(enrolled, MINE, reading(now, version="2\0", kernel_version="7"), b"", now)
     assert (stored(enrolled).version, stored(enrolled).kernel_version) == ("1", "7")
 
 
 async def test_another_agents_reading_is_refused(enrolled: Database, now: datetime) -> None:
     with pytest.raises(Forbidden):
-        await service.Readings().take(enrolled, replace(MINE, id="agent-2"), reading(now), b"", now)
+        await service.Readings().ingest(enrolled, replace(MINE, id="agent-2"), reading(now), b"", now)
 
 
 @pytest.mark.parametrize(("ahead", "fine"), [(599, True), (601, False)])
 async def test_a_clock_may_run_ahead_a_little(enrolled: Database, now: datetime, ahead: int, fine: bool) -> None:
-    taking = service.Readings().take(enrolled, MINE, reading(now + timedelta(seconds=ahead)), b"", now)
+    taking = service.Readings().ingest(enrolled, MINE, reading(now + timedelta(seconds=ahead)), b"", now)
     if fine:
         await taking
     else:
@@ -109,6 +109,6 @@ async def test_a_clock_may_run_ahead_a_little(enrolled: Database, now: datetime,
 
 async def test_an_instant_that_is_none_is_refused(enrolled: Database, now: datetime) -> None:
     with pytest.raises(ValidationFailed, match=r"^timestamp: "):
-        await service.Readings().take(enrolled, MINE, replace(reading(now), timestamp="yesterday"), b"", now)
+        await service.Readings().ingest(enrolled, MINE, replace(reading(now), timestamp="yesterday"), b"", now)
     with pytest.raises(ValidationFailed, match=r"^since: "):
         service.between("yesterday", None)

@@ -76,13 +76,13 @@ def test_an_agent_that_does_not_say_it_can_is_not_asked(asked: dict[str, Any], t
 
 
 def test_only_what_differs_is_kept_and_comes_back_whole() -> None:
-    assert options.kept(PatchOptions()) == {}
+    assert options.to_stored(PatchOptions()) == {}
     asked = PatchOptions(
         protect="require-backup",
         hooks=[Hook(stage="pre", script_id="check-1", args=["-x"])],
         probes=[Probe(kind="tcp", port=80)],
     )
-    kept = options.kept(asked)
+    kept = options.to_stored(asked)
     assert set(kept) == {"protect", "hooks", "probes"}
     back = PatchOptions(**options.restored(kept))
     assert back.hooks[0].script_url == "/api/patches/check-1/script"

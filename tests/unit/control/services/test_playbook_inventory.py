@@ -86,13 +86,13 @@ def test_a_limit_leaves_no_others_data(inventory: playbook_inventory.Inventory) 
 
 
 def test_new_hosts_come_beside_those_that_are_known(inventory: playbook_inventory.Inventory) -> None:
-    inventory.welcome({"pve9": "10.0.0.9", "pve1": "10.0.0.1"})
+    inventory.add_new_hosts({"pve9": "10.0.0.9", "pve1": "10.0.0.1"})
     found = inventory.only(["new"])["all"]
     assert found["hosts"]["pve9"] == {"ansible_host": "10.0.0.9"}
     assert "nanny_agent_id" in found["hosts"]["pve1"]
     for name, address in ((EVIL, "10.0.0.9"), ("a", EVIL), ("a", "127.0.0.1"), ("pve1", "10.0.0.7")):
         with pytest.raises(ValidationFailed, match="new_hosts"):
-            inventory.welcome({name: address})
+            inventory.add_new_hosts({name: address})
 
 
 def test_machines_of_a_lab_are_marked_and_no_run_gets_them(database: Database) -> None:
@@ -100,7 +100,7 @@ def test_machines_of_a_lab_are_marked_and_no_run_gets_them(database: Database) -
     rows = [_guest(100, "web1", body={"addresses": ["198.51.100.20/24", "10.0.0.9/24"]}), _guest(101, "real")]
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), rows))
     found = database.read_now(lambda tx: playbook_inventory.build(tx, teams.DEFAULT))
-    found.welcome({"new1": "2001:db8::9"})
+    found.add_new_hosts({"new1": "2001:db8::9"})
     assert {name for name, about in found.hosts.items() if "ansible_host" in about} == {"real"}
     assert set(found.only([])["all"]["hosts"]) == {"real"}
     assert found.only([])["all"]["children"]["agents"] == {"hosts": {}}
@@ -108,7 +108,7 @@ def test_machines_of_a_lab_are_marked_and_no_run_gets_them(database: Database) -
     assert found.only(["web1"])["all"]["hosts"] == {}
     assert "198.51.100.20 is reserved for documentation" in found.excluded(["web1"])["web1"]
     with pytest.raises(ValidationFailed, match="known, with another address"):
-        found.welcome({"web1": "10.0.0.9"})
+        found.add_new_hosts({"web1": "10.0.0.9"})
 
 
 def test_no_host_is_taken_for_the_control_plane_or_for_a_group(database: Database) -> None:
@@ -121,4 +121,4 @@ def test_no_host_is_taken_for_the_control_plane_or_for_a_group(database: Databas
     assert {"127.0.0.1-100", "localhost.lan"} <= found.hosts.keys()
     for name in ("localhost", "all", "cluster_one"):
         with pytest.raises(ValidationFailed, match="plain name"):
-            found.welcome({name: "10.0.0.9"})
+            found.add_new_hosts({name: "10.0.0.9"})

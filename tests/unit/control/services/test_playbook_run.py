@@ -177,7 +177,7 @@ def test_admins_of_a_team_name_hosts_that_nobody_knows(database: Database, now: 
 
     def aim(person: Person, **asked: Any) -> None:
         request = PlaybookRunRequest(playbook="touch", **asked)
-        database.read_now(lambda tx: service.aim(tx, person, request))
+        database.read_now(lambda tx: service.check_limit(tx, person, request))
 
     aim(ADMIN, new_hosts=new, host_keys=[line], limit=["new"])
     with pytest.raises(ValidationFailed, match="ssh-keyscan"):

@@ -38,7 +38,7 @@ def ended(
     said = ResultMetadata(
         operation_id=order.id, success=True, claim="c", package_list=list(done), report=PatchReport(left=list(left))
     )
-    site.write_now(lambda tx: result.take(tx, AGENT, order.id, said, "r", now))
+    site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, "r", now))
 
 
 def told(site: Database, now: datetime, order: Operation) -> PatchOperation:

@@ -43,7 +43,7 @@ def site(database: Database, now: datetime) -> Site:
 
 
 def order(site: Site, who: Person = PERSON, **asked: Any) -> Pruning:
-    usual = service.Usual(1, 72)
+    usual = service.Retention(1, 72)
     request = PruneRequest(**asked)
     answer, _ = site.write(lambda tx: service.place(tx, who, request, usual, site.now))
     assert isinstance(answer, Pruning)

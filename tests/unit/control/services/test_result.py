@@ -44,8 +44,8 @@ def placed(database: Database, now: datetime) -> Operation:
     return database.write_now(lambda tx: operations.create(tx, operation(now)))
 
 
-def take(database: Database, now: datetime, told: ResultMetadata = TOLD, receipt: str = "a") -> service.Taken:
-    return database.write_now(lambda tx: service.take(tx, AGENT, "patch-1", told, receipt, now))
+def take(database: Database, now: datetime, told: ResultMetadata = TOLD, receipt: str = "a") -> service.Ingested:
+    return database.write_now(lambda tx: service.ingest(tx, AGENT, "patch-1", told, receipt, now))
 
 
 def test_the_same_result_ends_it_once(database: Database, placed: Operation, now: datetime) -> None:

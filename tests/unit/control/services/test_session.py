@@ -45,7 +45,7 @@ async def test_a_change_made_by_another_process_counts_within_seconds(database: 
     await database.write(lambda tx: agent_service.revoke(tx, who, "agent-1", now()))
     assert (await sessions.resolve(token, at))[0].id == "agent-1"
     if notified:
-        sessions.doubt()
+        sessions.recheck()
     with pytest.raises(AgentRevoked):
         await sessions.resolve(token, at + timedelta(seconds=0.1 + (AT_ONCE if notified else TRUSTED)))
 

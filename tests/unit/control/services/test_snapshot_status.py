@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.services.snapshot_status import LAG, Looks
+from nanny_ops.control.services.snapshot_status import LAG, LastReadings
 from nanny_ops.control.store.snapshot import Snapshot
 
 NOW = 10**15
@@ -28,7 +28,7 @@ def line(state: str = "ok", at: int | None = NOW, reason: str = "") -> Any:
 
 def judged(row: Snapshot, of: Any, told: Any, thing: str = "") -> bool | None:
     lines = {("c", "a", thing): told} if told else {}
-    return Looks({"snapshot": lines, "backup": lines}, NOW).judge(row, of).there
+    return LastReadings({"snapshot": lines, "backup": lines}, NOW).get_presence(row, of).there
 
 
 LISTED, EMPTY = {"snapshots": [{"name": "nanny-1"}]}, {"snapshots": list[Any]()}
@@ -53,7 +53,9 @@ def test_only_a_fresh_list_says_no(body: Any, told: Any, there: bool | None) -> 
 
 def test_until_somebody_looks_its_maker_is_believed_for_some_hours() -> None:
     young = Snapshot(**{**vars(ROW), "made_at": NOW - 9_000_000})
-    found = Looks({"snapshot": {("c", "a", ""): line(at=NOW - 60_000_000)}}, NOW).judge(young, guest(body=EMPTY))
+    found = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 60_000_000)}}, NOW).get_presence(
+        young, guest(body=EMPTY)
+    )
     assert (found.there, found.age_seconds) == (True, 9)
     assert judged(young, guest(body=EMPTY), None) is True
     assert judged(young, guest(body=EMPTY), line(at=NOW + LAG)) is False
@@ -88,7 +90,9 @@ def test_of_backups_only_the_newest_is_told(backup: Any, there: bool | None) -> 
 
 
 def test_the_age_is_that_of_the_look() -> None:
-    told = Looks({"snapshot": {("c", "a", ""): line(at=NOW - 7_000_000)}}, NOW).judge(ROW, guest(body=LISTED))
+    told = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 7_000_000)}}, NOW).get_presence(
+        ROW, guest(body=LISTED)
+    )
     assert (told.age_seconds, told.checked_at) == (7, NOW - 7_000_000)
-    assert Looks.of.__doc__ is not None
+    assert LastReadings.of.__doc__ is not None
     assert datetime.fromtimestamp(NOW / 10**6, UTC).year == 2001

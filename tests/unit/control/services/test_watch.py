@@ -63,7 +63,7 @@ class Site:
         incoming.write("stderr", b"")
         receipt, earlier = incoming.keep(b"m"), self.outputs.sizes(name)
         sizes = {key: OutputSize(size, earlier[key]) for key, size in self.outputs.sizes(name, receipt).items()}
-        self.database.write_now(lambda tx: results.take(tx, AGENT, name, told, receipt, self.now, outputs=sizes))
+        self.database.write_now(lambda tx: results.ingest(tx, AGENT, name, told, receipt, self.now, outputs=sizes))
         self.outputs.settle(name)
 
     def reader(self, name: str = "patch-1", noun: Noun = "patch", position: int = 0) -> Reader:

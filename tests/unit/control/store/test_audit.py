@@ -230,9 +230,9 @@ def test_filters_narrow_down(log: Database) -> None:
 
 def test_a_database_of_an_earlier_release_has_none(tmp_path: Path) -> None:
     database = Database(sqlite_url(tmp_path))
-    assert not database.read_now(store.is_there)
+    assert not database.read_now(store.has_table)
     schema.upgrade(database)
-    assert database.read_now(store.is_there)
+    assert database.read_now(store.has_table)
     database.close()
 
 

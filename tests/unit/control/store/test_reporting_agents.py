@@ -44,6 +44,6 @@ def test_whose_word_counts(
         store.put_scope(tx, Scope("c1", TEAM, at, speaker="a1", speaker_until=at + until * SECOND), known=False)
         found, _ = proxmox.guest_page(tx, [TEAM], 10, 0, proxmox.GuestFilter(node="pve1", kind="lxc"))
         assert [one.id for one in found] == ["guest-100", "guest-102", "guest-104"]
-        return reporting_agents.mute(tx, "guest", found[:2], at)
+        return reporting_agents.unreported_ids(tx, "guest", found[:2], at)
 
     assert database.write_now(write) == ({"guest-100", "guest-102"} if mute else set())

@@ -104,4 +104,4 @@ def rights(release: str = "8.4") -> Access:
 
 def asking(release: str = "8.4", nodes: int = 2) -> Asking:
     made = cluster(release, nodes)
-    return Asking(Api(made, rights(release), inline(), routes.ROUTES, lambda: NOW, dice=random.Random(1)))
+    return Asking(Api(made, rights(release), inline(), routes.ROUTES, lambda: NOW, rng=random.Random(1)))

@@ -79,7 +79,7 @@ def test_warnings_are_counted(tasks: Tasks) -> None:
 def test_an_aborted_task_ends_early() -> None:
     tasks = Tasks(lambda: 1.0, Lifelike())
     try:
-        task = tasks.find("pve1", tasks.begin("pve1", "vzdump", 1, OWNER, lambda worker: worker.take(3600)))
+        task = tasks.find("pve1", tasks.begin("pve1", "vzdump", 1, OWNER, lambda worker: worker.spend(3600)))
         task.interrupted.set()
         assert ended(task).exitstatus == "received interrupt"
     finally:
