@@ -10,25 +10,36 @@ from nanny_ops.control.services import series, upkeep, usage
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.upkeep import Assessment
 from nanny_ops.control.services.validators import tags
+from nanny_ops.control.store import guest_search as store
 from nanny_ops.control.store import inventory, proxmox, selection
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.selection import GuestSummary
+from nanny_ops.control.store.upkeep import Upkeep
 
 UNKNOWN = "unknown"
 Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
+_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), upkeep.NOTHING, "unknown", "")
 
 
 class Entry(NamedTuple):
-    """A guest as lists show it; ``updates`` summarizes its patch status, and empty for a template."""
+    """A guest as lists show it."""
 
     guest: GuestSummary
     status: str
     cluster: str
     tags: Sequence[str]
     distribution: str
-    version: str
     upkeep: Assessment
-    updates: Updates
+
+    @property
+    def version(self) -> str:
+        """Return the version of the distribution, if a check has found it."""
+        return _system(self.upkeep).get("version", "")
+
+    @property
+    def updates(self) -> Updates:
+        """Return one word for its upkeep; empty for a template."""
+        return "" if self.guest.template else updates_of(self.upkeep)
 
 
 @dataclass(frozen=True)
@@ -44,6 +55,11 @@ class GuestQuery:
     updates: Updates = ""
     sort: Literal["", "name", "node", "status", "updates"] = ""
 
+    @property
+    def needs_updates(self) -> bool:
+        """Return whether it filters or sorts by updates."""
+        return bool(self.updates) or self.sort == "updates"
+
 
 SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
     "name": lambda entry: entry.guest.name.casefold(),
@@ -53,25 +69,36 @@ SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
 }
 
 
-def load(tx: Tx, who: Person, now: datetime) -> list[Entry]:
-    """Return all guests of a person's teams by VMID."""
+def load(tx: Tx, who: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
+    """Return all guests of a person's teams by VMID.
+
+    Reading their updates doubles the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
+    """
     guests = selection.guest_summaries(tx, who.teams)
     mute = upkeep.unreported(tx, guests, now)
-    assessed = upkeep.assess(tx, (), guests, mute, now)
+    assessed = upkeep.assess(tx, (), guests, mute, now) if rated else {}
+    checked = {} if rated else store.distributions(tx, who.teams)
     clusters, systems = proxmox.names(tx, who.teams, "cluster"), selection.systems(tx, who.teams)
     split_tags, entries = cache(lambda text: sorted(tags(text))), []
     for guest in guests:
-        found = assessed[guest.id]
-        system = found.kept.body.get("system") or {}
+        found = assessed.get(guest.id, _NOT_READ)
         status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
-        distribution = system.get("id") or systems.get(guest.id) or _distribution(guest)
-        cluster, updates = clusters.get(guest.cluster_pk or "", ""), "" if guest.template else updates_of(found)
-        entries.append(
-            Entry(
-                guest, status, cluster, split_tags(guest.tags), distribution, system.get("version", ""), found, updates
-            )
-        )
+        seen = _system(found).get("id") if rated else checked.get((guest.scope, f"{guest.kind}:{guest.vmid}"))
+        distribution = seen or systems.get(guest.id) or _distribution(guest)
+        cluster = clusters.get(guest.cluster_pk or "", "")
+        entries.append(Entry(guest, status, cluster, split_tags(guest.tags), distribution, found))
     return entries
+
+
+def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
+    """Return guests with their updates."""
+    guests = [entry.guest for entry in entries]
+    assessed = upkeep.assess(tx, (), guests, upkeep.unreported(tx, guests, now), now)
+    return [entry._replace(upkeep=assessed[entry.guest.id]) for entry in entries]
+
+
+def _system(found: Assessment) -> dict[str, str]:
+    return found.kept.body.get("system") or {}
 
 
 def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, float | None]]:
@@ -130,7 +157,8 @@ def _passes(entry: Entry, query: GuestQuery) -> bool:
         and query.distribution in ("", entry.distribution)
         and query.status in ("", entry.status)
         and (
-            query.updates in ("", entry.updates)
+            not query.updates
+            or query.updates == entry.updates
             or (query.updates == "reboot" and bool(entry.upkeep.brief["restart_required"]))
         )
     )

@@ -28,19 +28,25 @@ async def _read_query(request: Request) -> GuestQuery:
 Wanted = Annotated[GuestQuery, Depends(_read_query)]
 
 
-async def all_guests(visit: Visit) -> list[Entry]:
-    """Return the guests that a person may see."""
-    return await shared_read.read(visit, "guests", lambda tx: guest_search.load(tx, visit.who, visit.now))
+async def all_guests(visit: Visit, *, rated: bool = True) -> list[Entry]:
+    """Return the guests that a person may see; unless ``rated``, without their updates."""
+    name = "rated guests" if rated else "guests"
+    return await shared_read.read(visit, name, lambda tx: guest_search.load(tx, visit.who, visit.now, rated=rated))
 
 
 @router.get("")
 async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response:
     """Show a page of the guests that match."""
-    entries = await all_guests(visit)
+    entries = await all_guests(visit, rated=query.needs_updates)
     found = guest_search.find(entries, query)
-    listed = paging.of(found[paging.offset : paging.offset + paging.limit], len(found))
-    choices = guest_search.choices(entries, query)
-    usage = await visit.control.database.read(lambda tx: guest_search.usage_of(tx, listed.items))
+    shown = found[paging.offset : paging.offset + paging.limit]
+    shown, usage = await visit.control.database.read(
+        lambda tx: (
+            shown if query.needs_updates else guest_search.rate(tx, shown, visit.now),
+            guest_search.usage_of(tx, shown),
+        )
+    )
+    listed, choices = paging.of(shown, len(found)), guest_search.choices(entries, query)
     return visit.render(
         "guest_list.html", usage=usage, listed=listed, query=query, choices=choices, everyone=len(entries)
     )

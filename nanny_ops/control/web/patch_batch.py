@@ -43,7 +43,7 @@ async def create_dry_run(
         agent = await visit.control.database.read(lambda tx: order.get_agent(tx, visit.who, agent_id))
         return await _place(visit, patch_review.of_host(agent))
     ticked = set((await visit.request.form()).getlist("guest"))
-    found = guest_search.find(await all_guests(visit), query)
+    found = guest_search.find(await all_guests(visit, rated=query.needs_updates), query)
     guests = [entry.guest for entry in found if everything or entry.guest.id in ticked]
     return await _place(visit, patch_review.of_guests(guests, start_stopped=start_stopped))
 

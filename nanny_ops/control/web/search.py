@@ -37,7 +37,7 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
         return hits
     nodes, _ = await read(lambda tx: proxmox.node_page(tx, teams, SHOWN, 0, name=text, gone=False))
     hits += [Hit(short(node.name), "Node", f"/console/nodes/{node.id}") for node in nodes]
-    found = guest_search.find(await all_guests(visit), guest_search.GuestQuery(q=text))
+    found = guest_search.find(await all_guests(visit, rated=False), guest_search.GuestQuery(q=text))
     for guest in (entry.guest for entry in found[:SHOWN]):
         hits.append(Hit(short(guest.name), f"{guest.vmid} on {short(guest.node)}", f"/console/guests/{guest.id}"))
     if len(found) > SHOWN:

@@ -2,11 +2,15 @@
 
 from datetime import datetime
 
-from nanny_ops.control.services import (
-    guest_search,
-)
+import pytest
+
+from nanny_ops.control.services import guest_search
+from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import upkeep
 from nanny_ops.control.store.database import Database
-from tests.unit.control.services.batch_site import PERSON, build
+from nanny_ops.control.store.upkeep import Upkeep
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.services.batch_site import PERSON, TEAM, build
 
 
 def test_words_and_filters(database: Database, now: datetime) -> None:
@@ -24,3 +28,14 @@ def test_words_and_filters(database: Database, now: datetime) -> None:
     assert names(status="unknown") == ["dark"]
     assert "base" not in names(updates="unknown")
     assert guest_search.choices(entries, guest_search.GuestQuery(tag="gone"))["tag"] == ["db", "gone", "prod", "web"]
+
+
+@pytest.mark.parametrize(("status", "distribution"), [("active", "alpine"), ("revoked", "debian")])
+def test_rating_later_gives_the_same_guests(database: Database, now: datetime, status: str, distribution: str) -> None:
+    build(database, now)
+    checked = Upkeep("c1", "lxc:100", TEAM, micros(now), agent_id="a1", body={"system": {"id": "alpine"}})
+    database.write_now(lambda tx: (upkeep.put(tx, checked), agents.change(tx, "a1", status=status)))
+    plain = database.read_now(lambda tx: guest_search.load(tx, PERSON, now, rated=False))
+    assert (plain[0].distribution, plain[0].updates) == (distribution, "unknown")
+    rated = database.read_now(lambda tx: guest_search.load(tx, PERSON, now))
+    assert database.read_now(lambda tx: guest_search.rate(tx, plain, now)) == rated

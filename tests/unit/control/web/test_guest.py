@@ -37,3 +37,11 @@ def test_another_team_sees_nothing_and_a_viewer_no_buttons(fleet: TestClient) ->
         assert "Dry run" not in viewer.get(f"/console/{path}").text
         assert "web1" not in stranger.get(f"/console/{path}").text
     assert submit(viewer, "/console/guests", "/console/batches", guest="guest-100").status_code == 403
+
+
+def test_updates_are_shown_and_filtered_alike(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet), "zlib")
+    assert console.get("/console/guests").text.count("1 security") == 1
+    for query in ("updates=security", "sort=updates&limit=1"):
+        page = console.get(f"/console/guests?{query}").text
+        assert ("1 security" in page, "web2" in page) == (True, False)
