@@ -1,7 +1,9 @@
 """Details of one guest or host: its agent, updates, holds and orders."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 
 from nanny_ops.control.services import end_of_life, hold, order_history, upkeep
 from nanny_ops.control.services.agent import seen_by
@@ -66,6 +68,14 @@ def of_host(tx: Tx, who: Person, agent_id: str, now: datetime) -> TargetDetail:
     return _detail(tx, who.within(agent.team_id), None, [agent], upkeep.assess(tx, [agent], (), (), now)[agent.id], now)
 
 
+def of_nodes(tx: Tx, who: Person, nodes: Sequence[Mapping[str, Any]], now: datetime) -> dict[str, Assessment]:
+    """Return the upkeep of those of some listed nodes that have an agent, by the node's id."""
+    reporting = selection.reporting(tx, who.teams)
+    homes = {node["id"]: reporting.get((node["cluster"] or node["agent_id"], node["name"]), "") for node in nodes}
+    assessed = upkeep.assess(tx, list(agents.some(tx, set(homes.values())).values()), (), (), now)
+    return {key: assessed[agent_id] for key, agent_id in homes.items() if agent_id in assessed}
+
+
 def _detail(
     tx: Tx, who: Person, guest: proxmox.Guest | None, members: list[Agent], assessed: Assessment, now: datetime
 ) -> TargetDetail:
@@ -81,7 +91,7 @@ def _detail(
         guest=guest,
         upkeep=assessed,
         system=system,
-        support=end_of_life.judge(system, now.date()),
+        support=end_of_life.get_status(system, now.date()),
         packages=patch_review.waiting(tx, [agent.id for agent in active], target),
         holds=[row for row in exceptions if members and hold.of([row], members[0], place, target)],
         orders=order_history.page(tx, history, HISTORY)[0],

@@ -8,7 +8,7 @@ from nanny_ops.control.api import audit as api
 from nanny_ops.control.api.audit import Word
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.store import user as users
-from nanny_ops.control.web import view
+from nanny_ops.control.web import mention, view
 from nanny_ops.control.web.page import AsVisit, Visit, make_router
 from nanny_ops.errors import ValidationFailed
 
@@ -38,7 +38,9 @@ async def show_audit_log(
         since=_instant(visit, since, time.min),
         until=_instant(visit, until, time.max),
     )
-    return visit.render("audit.html", entries=entries, query=visit.request.query_params)
+    values = [value for entry in entries.items for value in (entry.object, *entry.detail.values())]
+    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.who, values))
+    return visit.render("audit.html", mentions=mentions, entries=entries, query=visit.request.query_params)
 
 
 def _instant(visit: Visit, day: str, moment: time) -> str | None:

@@ -85,7 +85,7 @@ def read(tx: Tx, resource: Measured, period: Period, now: datetime) -> Usage:
 def draw(points: Sequence[Mapping[str, Any]], period: str, since: datetime, until: datetime) -> Usage:
     """Return a chart for each measure that has a value."""
     times = [parse_stamp(point["at"]) for point in points]
-    since = min(since, until - timedelta(minutes=1), *times)
+    since = min(since, until - timedelta(minutes=2), *times)
     span = until - since
     positions = [100 * ((at - since) / span) for at in times]
     gap = 101 * (PERIODS[period][2] / span)

@@ -50,10 +50,13 @@ def plural(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
-def duration(seconds: float) -> str:
-    """Write a time span in its largest unit."""
-    larger = (f"{seconds // length:.0f} {unit}" for length, unit in _UNITS if seconds >= length)
-    return next(larger, f"{round(seconds, 1):g} s")
+def duration(seconds: float, *, exact: bool = False) -> str:
+    """Write a time span in its largest unit; ``exact`` adds the rest."""
+    for length, unit in _UNITS:
+        if seconds >= length:
+            rest = f" {duration(seconds % length, exact=True)}" if exact and seconds % length else ""
+            return f"{seconds // length:.0f} {unit}{rest}"
+    return f"{round(seconds, 1):g} s"
 
 
 def instant(value: datetime | str | int | None) -> datetime | None:

@@ -5,6 +5,7 @@ from fastapi import Response
 from nanny_ops.control.api import event as api
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.services.change import KINDS
+from nanny_ops.control.web import mention
 from nanny_ops.control.web.page import AsVisit, make_router
 
 router = make_router()
@@ -15,4 +16,6 @@ async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Respons
     """Show events, newest first."""
     listed = await api.list_events(visit.who, visit.control, paging, kind)
     nouns = sorted({name.partition(".")[0] for name in KINDS})
-    return visit.render("event_list.html", listed=listed, kind=kind, nouns=nouns)
+    values = [value for event in listed.items for value in event["detail"].values()]
+    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.who, values))
+    return visit.render("event_list.html", mentions=mentions, listed=listed, kind=kind, nouns=nouns)

@@ -37,6 +37,7 @@ class FormState:
     sent: FormData = field(default_factory=FormData)
     error: NannyError | None = None
     _is_refused: bool = False
+    _sentence: str = ""
     _names: Counter[str] = field(default_factory=Counter)
 
     def begin(self, key: str) -> str:
@@ -57,9 +58,17 @@ class FormState:
         """Return whether a checkbox was ticked, else the default."""
         return str(value) in self.sent.getlist(name) if self._is_refused else default
 
-    def error_of(self, name: str) -> str:
+    def error_of(self, name: str, label: str) -> str:
         """Return the message if it is about this field."""
         if not self._is_refused or self.error is None:
             return ""
         path = str(self.error.details.get("field", ""))
-        return self.error.message.removeprefix(f"{path}: ")[:500] if name in (path, *path.split(".")) else ""
+        if name not in (path, *path.split(".")):
+            return ""
+        problem = self.error.message.removeprefix(f"{path}: ")
+        self._sentence = self._sentence or (f"{label}: {problem}" if problem != self.error.message else "")
+        return problem[:500]
+
+    def sentence(self) -> str:
+        """Return the message, with the label of its field in place of the name once that is rendered."""
+        return self._sentence or (self.error.message if self.error else "")

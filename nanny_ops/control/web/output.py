@@ -18,7 +18,7 @@ from nanny_ops.control.web.page import Visit
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.patch_report import MOST_STEPS
-from nanny_ops.protocol.progress import Meter, planned
+from nanny_ops.protocol.progress import FOR_PROGRAMS, Meter, planned
 from nanny_ops.protocol.watch import STEP
 
 #: Bytes of each output on a page.
@@ -78,5 +78,6 @@ async def _read_tail(visit: Visit, order: Operation, stream: Stream) -> Tail:
 
 
 def as_on_terminal(text: str) -> str:
-    """Drop colors, and what a carriage return has overwritten."""
-    return "\n".join(line.rstrip("\r").rpartition("\r")[2] for line in _ESCAPES.sub("", text).split("\n"))
+    """Drop colors, what a carriage return has overwritten, and the JSON that scripts print for the agent."""
+    lines = (line.rstrip("\r").rpartition("\r")[2] for line in _ESCAPES.sub("", text).split("\n"))
+    return "\n".join(line for line in lines if not line.startswith(FOR_PROGRAMS))

@@ -22,5 +22,5 @@ async def show_missing(visit: AsVisit, path: str) -> Response:
 
 for _found in iter_modules([str(Path(__file__).parent)]):
     if _found.name != "router" and hasattr(_module := import_module(f"{__package__}.{_found.name}"), "router"):
-        router.include_router(_module.router)
-router.include_router(_fallback)
+        router.routes.extend(_module.router.routes)  # include_router would build each route again
+router.routes.extend(_fallback.routes)

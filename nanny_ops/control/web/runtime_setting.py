@@ -11,6 +11,25 @@ from nanny_ops.control.web.form_values import texts
 from nanny_ops.control.web.page import AsVisit, make_router
 
 router = make_router()
+LABELS = {
+    "survey_hours": "Check for updates every (hours)",
+    "patch_node_limit": "Patches at a time per node",
+    "patch_storage_limit": "Patches at a time per storage",
+    "patch_cluster_limit": "Patches at a time per cluster",
+    "snapshot_keep": "Snapshots to keep",
+    "snapshot_max_age_hours": "Keep snapshots for (hours)",
+    "snapshot_prune": "Remove expired snapshots",
+    "investigation_after_patch": "Investigate after a failed probe",
+    "investigation_schedule_hours": "Investigate every (hours)",
+    "llm_daily_tokens": "Model tokens per day",
+    "rate_limit_requests": "Requests per minute",
+    "max_message_length": "Characters per message",
+    "max_thread_messages": "Messages per conversation",
+    "metrics_retention_hours": "Keep raw metrics for (hours)",
+    "event_retention_hours": "Keep events for (hours)",
+    "output_retention_days": "Keep outputs for (days)",
+    "operation_retention_days": "Keep orders for (days)",
+}
 
 
 @router.get("/settings")
@@ -18,7 +37,7 @@ async def show_settings(visit: AsVisit) -> Response:
     """Show the settings by group."""
     settings = await api.list_settings(visit.who, visit.control)
     cache = await llm_cache.get_cache_stats(visit.who, visit.control)
-    return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS)
+    return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS, labels=LABELS)
 
 
 @router.post("/settings")

@@ -2,6 +2,7 @@
 
 from calendar import Calendar
 from collections import defaultdict
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Annotated, Any
 
@@ -12,6 +13,8 @@ from nanny_ops.control.api import window as window_api
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.web import view
 from nanny_ops.control.web.page import AsVisit, Visit, make_router
+from nanny_ops.control.web.schedule_form import OWN_WINDOW
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.schedule import CalendarEntry, ScheduleRunRequest
 
 router = make_router()
@@ -73,6 +76,18 @@ async def run_schedule(visit: AsVisit, schedule_id: str, force: Annotated[bool, 
     """Run a schedule now."""
     schedule = await api.run_schedule(schedule_id, visit.who, visit.control, ScheduleRunRequest(force=force))
     return visit.redirect(f"/console/schedules/{schedule.id}", "Run started.")
+
+
+@router.post("/schedules/{schedule_id}/delete")
+async def delete_schedule(visit: AsVisit, schedule_id: str) -> Response:
+    """Delete a schedule, and the window that was added with it unless another schedule uses it."""
+    schedule = await api.get_schedule(schedule_id, visit.who, visit.control)
+    window = await window_api.get_window(schedule.window_id, visit.who, visit.control)
+    await api.delete_schedule(schedule.id, visit.who, visit.control)
+    if window.description == OWN_WINDOW:
+        with suppress(Conflict):
+            await window_api.delete_window(window.id, visit.who, visit.control)
+    return visit.redirect("/console/schedules", f"Schedule {schedule.name} deleted.")
 
 
 async def _calendar(visit: Visit, month: str, schedule_id: str = "") -> dict[str, Any]:

@@ -18,7 +18,7 @@ from nanny_ops import __version__
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.state import state_of
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.web import asset, display, navigation
+from nanny_ops.control.web import asset, display, navigation, terms
 from nanny_ops.control.web.form import FormState
 from nanny_ops.protocol import units
 
@@ -124,4 +124,5 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, navigation=navigation.entries_for, version=__version__)
+TEMPLATES.globals["terms"] = terms
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -8,5 +8,5 @@ from tests.unit.control.web.conftest import place_patch
 
 def test_the_end_of_an_order_leads_to_it(console: TestClient, fleet: TestClient) -> None:
     Reporter(fleet).finish(order := place_patch(fleet))
-    assert f'href="/console/orders/{order}">Patch ended' in console.get("/console/events").text
+    assert f'href="/console/orders/{order}">Dry run ended' in console.get("/console/events").text
     assert order not in console.get("/console/events?kind=quorum").text

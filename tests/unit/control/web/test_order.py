@@ -21,3 +21,9 @@ def test_a_result_says_what_was_left_and_why(console: TestClient, fleet: TestCli
     for words in ("Packages changed", "systemd</th><td>Phased update", "A reboot is required", "port 80"):
         assert words in page
     assert "zlib,1,2,upgrade,True" in console.get(f"/console/orders/{order}/packages.csv").text
+
+
+def test_a_reboot_is_described_in_words(console: TestClient) -> None:
+    page = submit(console, "/console/guests/guest-100", "/console/reboots", agent_id="a1", vmid="lxc-100").text
+    assert "<dt>Target</dt><dd>Container 100</dd>" in page
+    assert "<dt>Timeout</dt><dd>5 min</dd>" in page

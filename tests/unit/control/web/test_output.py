@@ -17,3 +17,9 @@ def test_an_operator_gets_the_end_and_a_viewer_nothing(console: TestClient, flee
 
 def test_colors_and_overwritten_text_are_dropped() -> None:
     assert as_on_terminal("5%\r100%\r\n\x1b[1;31mred\x1b[0m") == "100%\nred"
+
+
+def test_the_json_for_the_agent_is_only_in_the_download(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(order := place_patch(fleet), output='done\nnanny-note {"kind":"x"}\n[{"name":"zlib"}]\n')
+    assert ">done\n</pre>" in console.get(f"/console/orders/{order}").text
+    assert "nanny-note" in console.get(f"/api/patches/{order}/stdout").text

@@ -8,7 +8,7 @@ MARKUP = 'a<img src=x>"'
 
 
 def test_text_stays_text_and_a_refusal_keeps_the_input(fleet: TestClient, console: TestClient) -> None:
-    assert "nanny-ops window add" in console.get("/console/schedules").text
+    assert "No schedules yet" in console.get("/console/schedules").text
     blackouts = {"dates": [{"start": "2026-01-31", "reason": MARKUP}]}
     fleet.post(
         "/api/windows", json={"name": MARKUP, "cron": "0 3 * * *", "duration_seconds": 60, "blackouts": blackouts}

@@ -7,7 +7,9 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.services.runtime_setting import NAMES
 from nanny_ops.control.web.playbook import to_value
+from nanny_ops.control.web.runtime_setting import LABELS
 from nanny_ops.protocol.playbook import PlaybookOption
 from tests.unit.control.web.conftest import submit
 
@@ -45,3 +47,7 @@ def test_an_operator_changes_no_setting(console: TestClient) -> None:
             submit(console, "/console/account", f"/console/{action}", snapshot_keep="2", enabled="false").status_code
             == 403
         )
+
+
+def test_each_setting_has_a_label() -> None:
+    assert LABELS.keys() == NAMES.keys()

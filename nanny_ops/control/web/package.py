@@ -1,0 +1,35 @@
+"""Pending updates of the whole fleet by package, and the guests and hosts that wait for one."""
+
+from typing import Annotated
+
+from fastapi import Query, Response
+
+from nanny_ops.control.api.page import Paging
+from nanny_ops.control.services import package as service
+from nanny_ops.control.store import package as store
+from nanny_ops.control.web import shared_read
+from nanny_ops.control.web.guest import all_guests
+from nanny_ops.control.web.page import AsVisit, make_router
+
+router = make_router()
+Name = Annotated[str, Query(max_length=255)]
+
+
+@router.get("/updates")
+async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
+    """Show the packages that wait somewhere, security updates first."""
+    pending = await shared_read.read(visit, "updates", lambda tx: store.demand(tx, visit.who.teams))
+    found = [row for row in pending if q.strip().casefold() in row.name.casefold() and (row.security or not security)]
+    listed = paging.of(found[paging.offset :][: paging.limit], len(found))
+    unknown = sum(entry.updates == "unknown" for entry in await all_guests(visit))
+    return visit.render("package_list.html", listed=listed, q=q, security=security, unknown=unknown)
+
+
+@router.get("/updates/package")
+async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
+    """Show where one package waits; its name is in the query, since it may contain a slash."""
+    wanted = store.Wanted(name=name, pending=True)
+    found = await visit.control.database.read(
+        lambda tx: service.find(tx, visit.who, wanted, None, paging.limit, paging.offset, visit.now)
+    )
+    return visit.render("package.html", name=name, listed=paging.of(found.items, found.total))
