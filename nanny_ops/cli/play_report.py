@@ -51,7 +51,7 @@ def show_report(report: Annotated[str, whole_id("REPORT", "play-reports")], as_j
         show_one(asdict(found), as_json=True)
         return
     show_one(_summary(found), as_json=False)
-    recap = [{"host": host, **asdict(task)} for host, task in sorted(found.recap.items())]
+    recap = [{"host": host, **asdict(counts)} for host, counts in sorted(found.recap.items())]
     show(recap, {"host": "host", **{name: name for name in RECAP}}, as_json=False, title="Hosts")
     if found.tasks:
         show([asdict(task) for task in found.tasks], TASKS, as_json=False, title="Tasks")

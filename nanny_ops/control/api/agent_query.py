@@ -75,10 +75,10 @@ def _ask_for_rights(control: State, tx: Tx, ordered: Collection[str]) -> None:
         service.ask_for_rights(tx, due, now)
 
 
-async def _await_policies(control: State, counts: dict[str, int]) -> None:
+async def _await_policies(control: State, reported_at: dict[str, int]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
-    await control.database.write(lambda tx: service.ask(tx, counts, "policy", control.clock()))
-    left, until = set(counts), asyncio.get_running_loop().time() + PATIENCE
+    await control.database.write(lambda tx: service.ask(tx, reported_at, "policy", control.clock()))
+    left, until = set(reported_at), asyncio.get_running_loop().time() + PATIENCE
     while left and asyncio.get_running_loop().time() < until:
         await asyncio.sleep(LOOK_EVERY)
-        left = await control.database.read(lambda tx: service.unanswered(tx, counts))
+        left = await control.database.read(lambda tx: service.unanswered(tx, reported_at))

@@ -216,9 +216,9 @@ async def move_agent(
         return AgentsMoved(team_id=person.team_named(body.team_id), agent_ids=went)
 
     moved = await control.database.write(step)
-    for item in moved.agent_ids:
-        control.sessions.forget(item)
-        control.streams.close_subject(item)
+    for moved_id in moved.agent_ids:
+        control.sessions.forget(moved_id)
+        control.streams.close_subject(moved_id)
     return moved
 
 

@@ -104,7 +104,7 @@ async def get_current_user(request: Request, person: AsPerson, control: Control)
     user = await control.database.read(lambda tx: users.get(tx, person.id))
     assert user is not None  # noqa: S101  the session has just found it
     teams = [
-        {"id": item, "name": person.team_names.get(item, item), "role": role} for item, role in person.roles.items()
+        {"id": team, "name": person.team_names.get(team, team), "role": role} for team, role in person.roles.items()
     ]
     return {**service.to_response(user), "roles": dict(person.roles), "teams": teams, "is_admin": person.is_admin}
 

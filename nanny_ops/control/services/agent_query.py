@@ -71,7 +71,7 @@ def ask_for_rights(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
     ask(tx, facts.lacking(tx, agent_ids), "proxmox", now)
 
 
-def unanswered(tx: Tx, counts: Mapping[str, int]) -> set[str]:
+def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:
     """Return the agents that have not reported their policy again since these instants."""
-    found = {agent_id: policies.get_last_time(tx, agent_id) for agent_id in counts}
-    return {agent_id for agent_id, at in found.items() if at == counts[agent_id]}
+    found = {agent_id: policies.get_last_time(tx, agent_id) for agent_id in reported_at}
+    return {agent_id for agent_id, at in found.items() if at == reported_at[agent_id]}

@@ -62,18 +62,18 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: 
     place = _place(tx, agent, report, whole, seen)
     if place.cluster_pk is not None:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
-    taken = _seen(tx, agent, report, whole, at, seen, place, last)
-    guests = [usage for usage in report.usage if usage.kind == "lxc" and taken.is_authoritative_for(usage.node)]
-    nodes = [usage for usage in report.node_usage if taken.is_authoritative_for(usage.node)]
+    context = _seen(tx, agent, report, whole, at, seen, place, last)
+    guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]
+    nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
     reboot.notice(tx, place.scope, guests, nodes, at, seen)
-    body = usage.packed(report, taken.is_authoritative_for)
+    body = usage.packed(report, context.is_authoritative_for)
     if body is not None and at >= micros(now - timedelta(days=RAW_DAYS)):
         usage.keep(tx, place.team_id, place.scope, agent.id, at, body)
     if last is not None and at < last.at and last.scope == place.scope:
-        return _answer(tx, taken, lacking=None)
-    lacking = _write(tx, taken)
-    _remember(tx, taken, body, lacking)
-    return _answer(tx, taken, lacking)
+        return _answer(tx, context, lacking=None)
+    lacking = _write(tx, context)
+    _remember(tx, context, body, lacking)
+    return _answer(tx, context, lacking)
 
 
 def _place(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, seen: int) -> Place:
@@ -147,80 +147,82 @@ def _seen(
     return MergeContext(agent, report, *bodies, at, seen, place, scope, last, speaks, frozenset(living))
 
 
-def _write(tx: Tx, taken: MergeContext) -> bool:
+def _write(tx: Tx, context: MergeContext) -> bool:
     """Store the accepted parts of a report; return whether it lists guests whose bodies are missing."""
-    report, place = taken.report, taken.place
+    report, place = context.report, context.place
     changes: list[Change] = []
-    if report.cluster is not None and taken.speaks:
-        changes += proxmox.write_cluster(tx, taken.agent, report.cluster, {**taken.cluster, **taken.wide}, taken.now)
-    nodes, node_changes = inventory_merge.merge_nodes(tx, taken)
+    if report.cluster is not None and context.speaks:
+        changes += proxmox.write_cluster(
+            tx, context.agent, report.cluster, {**context.cluster, **context.wide}, context.now
+        )
+    nodes, node_changes = inventory_merge.merge_nodes(tx, context)
     changes += node_changes
-    guest_changes, lacking = inventory_merge.merge_guests(tx, taken, nodes)
+    guest_changes, lacking = inventory_merge.merge_guests(tx, context, nodes)
     changes += guest_changes
     storages = [
-        node_changes
-        for node_changes in report.storages
-        if taken.is_authoritative_for(node_changes.node) or (taken.speaks and node_changes.shared)
+        storage
+        for storage in report.storages
+        if context.is_authoritative_for(storage.node) or (context.speaks and storage.shared)
     ]
-    changes += storage.ingest(tx, place, storages, taken.agent.id, taken.now)
-    if _lists_storages(taken):
+    changes += storage.ingest(tx, place, storages, context.agent.id, context.now)
+    if _lists_storages(context):
         online = {
             usage.node
             for usage in report.node_usage
-            if usage.status == "online" and taken.is_authoritative_for(usage.node)
+            if usage.status == "online" and context.is_authoritative_for(usage.node)
         }
         storage.drop_removed(tx, place, report.storages, online)
-    keep_since = taken.now - TASK_DAYS * 86_400_000_000
-    changes += task.ingest(tx, place, report.tasks, taken.agent.id, taken.now, taken.scope.created_at, keep_since)
-    fact.ingest(tx, place, report.facts, taken.agent.id, taken.at)
-    _compare_snapshots(tx, taken)
-    change.emit(tx, place, changes, taken.now)
+    keep_since = context.now - TASK_DAYS * 86_400_000_000
+    changes += task.ingest(tx, place, report.tasks, context.agent.id, context.now, context.scope.created_at, keep_since)
+    fact.ingest(tx, place, report.facts, context.agent.id, context.at)
+    _compare_snapshots(tx, context)
+    change.emit(tx, place, changes, context.now)
     return lacking
 
 
-def _lists_storages(taken: MergeContext) -> bool:
+def _lists_storages(context: MergeContext) -> bool:
     """Check whether a report has every storage of its nodes: Proxmox VE omits those that a token may not see."""
-    read = {fact.section for fact in taken.report.facts if fact.state == "ok" and not fact.object}
-    return taken.is_first_part and read >= {"rights", "resources", "storages"}
+    read = {fact.section for fact in context.report.facts if fact.state == "ok" and not fact.object}
+    return context.is_first_part and read >= {"rights", "resources", "storages"}
 
 
-def _compare_snapshots(tx: Tx, taken: MergeContext) -> None:
-    guests: list[inventory_merge.GuestReport] = [*taken.report.lxc, *taken.report.qemu]
-    guests = [guest for guest in guests if taken.is_authoritative_for(guest.node)]
-    read = list(snapshot.readings(guests, taken.report.facts, taken.at, taken.now))
-    snapshot.reconcile(tx, taken.place, taken.agent.id, read, taken.now)
+def _compare_snapshots(tx: Tx, context: MergeContext) -> None:
+    guests: list[inventory_merge.GuestReport] = [*context.report.lxc, *context.report.qemu]
+    guests = [guest for guest in guests if context.is_authoritative_for(guest.node)]
+    read = list(snapshot.readings(guests, context.report.facts, context.at, context.now))
+    snapshot.reconcile(tx, context.place, context.agent.id, read, context.now)
 
 
-def _remember(tx: Tx, taken: MergeContext, body: bytes | None, lacking: bool) -> None:
-    last, same = taken.last, False
+def _remember(tx: Tx, context: MergeContext, body: bytes | None, lacking: bool) -> None:
+    last, same = context.last, False
     if last is not None:
-        same = last.at == taken.at and last.scope == taken.place.scope
-    since = (last.lacking_at if last else None) or taken.at
+        same = last.at == context.at and last.scope == context.place.scope
+    since = (last.lacking_at if last else None) or context.at
     row = Reporter(
-        agent_id=taken.agent.id,
-        team_id=taken.place.team_id,
-        scope=taken.place.scope,
-        node=taken.report.node,
-        at=taken.at,
-        heard_at=last.heard_at if last and same else taken.now,
-        until=last.until if last and same else cluster_reporter.until(last, taken.now),
+        agent_id=context.agent.id,
+        team_id=context.place.team_id,
+        scope=context.place.scope,
+        node=context.report.node,
+        at=context.at,
+        heard_at=last.heard_at if last and same else context.now,
+        until=last.until if last and same else cluster_reporter.until(last, context.now),
         lacking_at=since if lacking else None,
         usage=usage.latest(
-            last.usage if last and same else None, body, usage.hours(taken.report, taken.is_authoritative_for)
+            last.usage if last and same else None, body, usage.hours(context.report, context.is_authoritative_for)
         ),
     )
     store.put_reporter(tx, row, known=last is not None)
 
 
-def _answer(tx: Tx, taken: MergeContext, lacking: bool | None) -> InventoryAnswer:
+def _answer(tx: Tx, context: MergeContext, lacking: bool | None) -> InventoryAnswer:
     """Return whether the agent must report cluster-wide data next time, and all bodies again.
 
     A reading may come in several parts, so bodies count as missing only if the next reading lacks them too.
     """
-    offered = taken.speaks or cluster_reporter.is_vacant(tx, taken.scope, taken.agent.id, taken.now)
-    since = taken.last.lacking_at if taken.last is not None else None
+    offered = context.speaks or cluster_reporter.is_vacant(tx, context.scope, context.agent.id, context.now)
+    since = context.last.lacking_at if context.last is not None else None
     silent: list[str] = []
-    if taken.speaks and taken.place.cluster_pk is not None:
-        silent = sorted(store.node_names(tx, taken.place.scope) - taken.living - {taken.report.node})
-    resend = bool(lacking) and since is not None and since < taken.at
+    if context.speaks and context.place.cluster_pk is not None:
+        silent = sorted(store.node_names(tx, context.place.scope) - context.living - {context.report.node})
+    resend = bool(lacking) and since is not None and since < context.at
     return InventoryAnswer(reports_cluster=offered, speaks_for=silent, resend=resend)

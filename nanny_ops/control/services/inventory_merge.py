@@ -69,122 +69,122 @@ class MergeContext:
         return node == self.report.node or (self.speaks and node not in self.living)
 
 
-def merge_nodes(tx: Tx, taken: MergeContext) -> tuple[dict[str, Node], list[Change]]:
+def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Change]]:
     """Store nodes; return all nodes of the scope by name, and the changes."""
-    known = store.nodes_of(tx, taken.place.scope)
+    known = store.nodes_of(tx, context.place.scope)
     reported = {
-        report.name: _node(taken, report, body, known.get(report.name))
-        for report, body in zip(taken.report.nodes, taken.nodes, strict=True)
-        if taken.speaks or report.name == taken.report.node
+        report.name: _node(context, report, body, known.get(report.name))
+        for report, body in zip(context.report.nodes, context.nodes, strict=True)
+        if context.speaks or report.name == context.report.node
     }
-    if taken.speaks:
-        members = set(taken.members or ()) | known.keys()
-        reported |= {name: _seen(taken, name, known.get(name)) for name in sorted(members - reported.keys())}
-    reported |= _quiet(taken, {**known, **reported})
+    if context.speaks:
+        members = set(context.members or ()) | known.keys()
+        reported |= {name: _seen(context, name, known.get(name)) for name in sorted(members - reported.keys())}
+    reported |= _quiet(context, {**known, **reported})
     changes: list[Change] = []
     for name, new in reported.items():
-        changes += _of_node(taken, known.get(name), new)
+        changes += _of_node(context, known.get(name), new)
     fresh = [new for name, new in reported.items() if name not in known]
     store.put_nodes(tx, fresh, [new for name, new in reported.items() if name in known and new != known[name]])
     return {**known, **reported}, changes
 
 
-def _quiet(taken: MergeContext, nodes: Mapping[str, Node]) -> dict[str, Node]:
+def _quiet(context: MergeContext, nodes: Mapping[str, Node]) -> dict[str, Node]:
     """Return the nodes that change although the report does not mention them.
 
     The agent's own node is known again. Nodes that it reported before and cannot see any more are unknown.
     """
     found: dict[str, Node] = {}
-    if not taken.is_first_part:
+    if not context.is_first_part:
         return found
-    named = {usage.node for usage in taken.report.node_usage if usage.status != "unknown"}
-    named |= {node.name for node in taken.report.nodes} | set(taken.report.members or ())
-    is_blind = taken.last is not None and taken.is_blind(BLIND_TO_NODES)
+    named = {usage.node for usage in context.report.node_usage if usage.status != "unknown"}
+    named |= {node.name for node in context.report.nodes} | set(context.report.members or ())
+    is_blind = context.last is not None and context.is_blind(BLIND_TO_NODES)
     for name, node in nodes.items():
         if node.gone_at is not None:
             continue
-        if name == taken.report.node and name in named:
-            found[name] = replace(node, reported_by=taken.agent.id, unknown_since=None)
-        elif is_blind and taken.last and name not in named and node.reported_by == taken.agent.id:
-            found[name] = replace(node, unknown_since=node.unknown_since or taken.last.heard_at)
+        if name == context.report.node and name in named:
+            found[name] = replace(node, reported_by=context.agent.id, unknown_since=None)
+        elif is_blind and context.last and name not in named and node.reported_by == context.agent.id:
+            found[name] = replace(node, unknown_since=node.unknown_since or context.last.heard_at)
     return found
 
 
-def _node(taken: MergeContext, report: NodeReport, body: Body, old: Node | None) -> Node:
+def _node(context: MergeContext, report: NodeReport, body: Body, old: Node | None) -> Node:
     """Return a node's row: ``online`` from the cluster's reporter, everything else from the node's own agent."""
-    own = report.name == taken.report.node
+    own = report.name == context.report.node
     reported = {key: value for key, value in body.items() if key != "guests"}
-    if own and taken.place.cluster_pk is None:
-        reported |= taken.wide  # outside a cluster, cluster-wide data belongs to the node
+    if own and context.place.cluster_pk is None:
+        reported |= context.wide  # outside a cluster, cluster-wide data belongs to the node
     if old is not None and not own:
-        if report.name in taken.living:
-            return _online(taken, replace(old, gone_at=None, unknown_since=None), report.online, old)
+        if report.name in context.living:
+            return _online(context, replace(old, gone_at=None, unknown_since=None), report.online, old)
         reported = {**old.body, **{key: value for key, value in reported.items() if value not in (None, "")}}
-    online = report.online if taken.speaks or old is None else old.online
+    online = report.online if context.speaks or old is None else old.online
     new = Node(
         id=old.id if old else f"node-{uuid.uuid4()}",
-        team_id=taken.place.team_id,
-        scope=taken.place.scope,
-        cluster_pk=taken.place.cluster_pk,
+        team_id=context.place.team_id,
+        scope=context.place.scope,
+        cluster_pk=context.place.cluster_pk,
         name=report.name,
         ip=report.ip or (old.ip if old else ""),
         online=old.online if old else online,
         pve_version=report.pve_version or (old.pve_version if old else ""),
         body=reported,
-        reported_by=taken.agent.id,
-        created_at=old.created_at if old else taken.now,
-        updated_at=taken.now,
+        reported_by=context.agent.id,
+        created_at=old.created_at if old else context.now,
+        updated_at=context.now,
         state_since=old.state_since if old else None,
     )
-    return _online(taken, new, online, old)
+    return _online(context, new, online, old)
 
 
-def _online(taken: MergeContext, node: Node, online: int, old: Node | None) -> Node:
+def _online(context: MergeContext, node: Node, online: int, old: Node | None) -> Node:
     if old is None:
         return replace(node, online=online)
     if bool(old.online) == bool(online):
         return node
-    return replace(node, online=online, state_since=taken.now, updated_at=taken.now)
+    return replace(node, online=online, state_since=context.now, updated_at=context.now)
 
 
-def _seen(taken: MergeContext, name: str, old: Node | None) -> Node:
+def _seen(context: MergeContext, name: str, old: Node | None) -> Node:
     """Return the row of a node without a body in the report: only its presence and ``online`` are updated."""
-    reported = {usage.node: usage.status for usage in taken.report.node_usage}.get(name)
-    member = taken.members is not None and name in taken.members
+    reported = {usage.node: usage.status for usage in context.report.node_usage}.get(name)
+    member = context.members is not None and name in context.members
     if old is None:
-        return _name_only_row(taken, name, reported)
-    if taken.members is not None and not member:
-        return old if old.gone_at is not None else replace(old, gone_at=taken.now)
+        return _name_only_row(context, name, reported)
+    if context.members is not None and not member:
+        return old if old.gone_at is not None else replace(old, gone_at=context.now)
     status = reported or ("online" if member else "unknown")
     if status == "unknown":
         return old
     seen = replace(old, gone_at=None, unknown_since=None)
-    if taken.is_authoritative_for(name):
-        seen = replace(seen, reported_by=taken.agent.id)
-    return _online(taken, seen, int(status == "online"), old)
+    if context.is_authoritative_for(name):
+        seen = replace(seen, reported_by=context.agent.id)
+    return _online(context, seen, int(status == "online"), old)
 
 
-def _name_only_row(taken: MergeContext, name: str, status: str | None) -> Node:
+def _name_only_row(context: MergeContext, name: str, status: str | None) -> Node:
     """Return the row of a node of which only the name is known."""
     return Node(
         id=f"node-{uuid.uuid4()}",
-        team_id=taken.place.team_id,
-        scope=taken.place.scope,
-        cluster_pk=taken.place.cluster_pk,
+        team_id=context.place.team_id,
+        scope=context.place.scope,
+        cluster_pk=context.place.cluster_pk,
         name=name,
         ip="",
         online=int(status != "offline"),
         pve_version="",
         body={},
-        reported_by=taken.agent.id,
-        created_at=taken.now,
-        updated_at=taken.now,
+        reported_by=context.agent.id,
+        created_at=context.now,
+        updated_at=context.now,
     )
 
 
-def _of_node(taken: MergeContext, old: Node | None, new: Node) -> Iterator[Change]:
+def _of_node(context: MergeContext, old: Node | None, new: Node) -> Iterator[Change]:
     if old is None or old.gone_at is not None:
-        if new.gone_at is None and taken.place.cluster_pk is not None and taken.scope.listed_at is not None:
+        if new.gone_at is None and context.place.cluster_pk is not None and context.scope.listed_at is not None:
             yield change.of_node("node.joined", new)
     elif new.gone_at is not None:
         yield change.of_node("node.left", new)
@@ -192,34 +192,34 @@ def _of_node(taken: MergeContext, old: Node | None, new: Node) -> Iterator[Chang
         yield change.of_node("node.online" if new.online else "node.offline", new)
 
 
-def merge_guests(tx: Tx, taken: MergeContext, nodes: Mapping[str, Node]) -> tuple[list[Change], bool]:
+def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tuple[list[Change], bool]:
     """Store guests; return the changes, and whether some are listed whose bodies no agent has reported."""
-    reports: list[GuestReport] = [*taken.report.lxc, *taken.report.qemu]
+    reports: list[GuestReport] = [*context.report.lxc, *context.report.qemu]
     reported = {
         report.vmid: (report, body)
-        for report, body in zip(reports, taken.guests, strict=True)
-        if taken.is_authoritative_for(report.node)
+        for report, body in zip(reports, context.guests, strict=True)
+        if context.is_authoritative_for(report.node)
     }
-    node = None if taken.speaks else taken.report.node
-    known = store.guests_of(tx, taken.place.scope, node=node, vmids=reported.keys())
-    bodies = store.bodies_of(tx, taken.place.scope, reported.keys() & known.keys())
+    node = None if context.speaks else context.report.node
+    known = store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
+    bodies = store.bodies_of(tx, context.place.scope, reported.keys() & known.keys())
     fresh: list[Guest] = []
     changed: list[Guest] = []
     changes: list[Change] = []
     for vmid, (report, body) in reported.items():
         old = known.get(vmid)
-        if old is not None and old.reported_by != taken.agent.id and (old.told_at or 0) > taken.at:
+        if old is not None and old.reported_by != context.agent.id and (old.told_at or 0) > context.at:
             continue  # it was migrated meanwhile, as its new node has already reported
-        new = guest_row(taken.place, taken.agent, report, body, taken.now, taken.at, old)
+        new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
         (fresh if old is None else changed).append(new)
-        changes += of_guest(taken.scope, old, new, bodies.get(vmid, {}), body)
+        changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
     store.add_guests(tx, fresh)
     store.change_guests(tx, changed)
     view: dict[int, Any] = {**known, **{row.vmid: row for row in (*fresh, *changed)}}
-    changes += _statuses(tx, taken, view, reported.keys())
-    _mark_unknown(tx, taken, view, nodes)
-    changes += _listed(tx, taken)
-    return changes, _is_lacking(taken, view)
+    changes += _statuses(tx, context, view, reported.keys())
+    _mark_unknown(tx, context, view, nodes)
+    changes += _listed(tx, context)
+    return changes, _is_lacking(context, view)
 
 
 def guest_row(place: Place, agent: HostAgent, report: GuestReport, body: Body, now: int, at: int, old: Any) -> Guest:
@@ -285,85 +285,85 @@ def merge_guest_list(tx: Tx, place: Place, scope: Scope, vmids: Collection[int],
     return [*destroyed, *(change.about_guest("guest.created", row) for row in back)]
 
 
-def _listed(tx: Tx, taken: MergeContext) -> list[Change]:
-    vmids = complete_list(taken)
-    return [] if vmids is None else merge_guest_list(tx, taken.place, taken.scope, vmids, taken.at, taken.now)
+def _listed(tx: Tx, context: MergeContext) -> list[Change]:
+    vmids = complete_list(context)
+    return [] if vmids is None else merge_guest_list(tx, context.place, context.scope, vmids, context.at, context.now)
 
 
-def complete_list(taken: MergeContext) -> list[int] | None:
+def complete_list(context: MergeContext) -> list[int] | None:
     """Return the VMIDs of all guests of the scope, if the report has them and its agent is authoritative."""
-    if taken.report.cluster is not None:
-        return taken.report.cluster.guests if taken.speaks else None
-    if taken.place.cluster_pk is not None:
+    if context.report.cluster is not None:
+        return context.report.cluster.guests if context.speaks else None
+    if context.place.cluster_pk is not None:
         return None
-    lists = (taken.report.guests, *(node.guests for node in taken.report.nodes))
+    lists = (context.report.guests, *(node.guests for node in context.report.nodes))
     return next((item for item in lists if item is not None), None)
 
 
-def _statuses(tx: Tx, taken: MergeContext, view: dict[int, Any], described: Collection[int]) -> list[Change]:
+def _statuses(tx: Tx, context: MergeContext, view: dict[int, Any], described: Collection[int]) -> list[Change]:
     """Update the status of guests without a body from their usage readings."""
     changes: list[Change] = []
-    for usage in taken.report.usage:
+    for usage in context.report.usage:
         row = view.get(usage.vmid)
-        if row is None or usage.vmid in described or row.gone_at or not taken.is_authoritative_for(usage.node):
+        if row is None or usage.vmid in described or row.gone_at or not context.is_authoritative_for(usage.node):
             continue
         if usage.status in {"unknown", row.status} or (row.kind, row.node) != (usage.kind, usage.node):
             continue
-        store.mark_guests(tx, [row.id], status=usage.status, state_since=taken.now, told_at=taken.at)
+        store.mark_guests(tx, [row.id], status=usage.status, state_since=context.now, told_at=context.at)
         if (kind := change.of_status(row.status, usage.status)) is not None:
             changes.append(change.about_guest(kind, row))
     return changes
 
 
-def _mark_unknown(tx: Tx, taken: MergeContext, view: Mapping[int, Any], nodes: Mapping[str, Node]) -> None:
+def _mark_unknown(tx: Tx, context: MergeContext, view: Mapping[int, Any], nodes: Mapping[str, Node]) -> None:
     """Mark guests as unknown if their node is offline for the cluster and its agent is silent.
 
     Also those that disappeared from the reports of an agent whose token does not see all guests.
     """
     lost: dict[int, list[str]] = {}
     found, adopted = [], []
-    seen, hidden = _named(taken), _hidden(taken, view)
+    seen, hidden = _named(context), _hidden(context, view)
     for row in view.values():
-        if row.gone_at is not None or not taken.is_authoritative_for(row.node):
+        if row.gone_at is not None or not context.is_authoritative_for(row.node):
             continue
-        own = row.node == taken.report.node
+        own = row.node == context.report.node
         node = nodes.get(row.node)
         if not own and node is not None and not node.online:
             if row.unknown_since is None:
-                lost.setdefault(node.state_since or taken.now, []).append(row.id)
+                lost.setdefault(node.state_since or context.now, []).append(row.id)
         elif row.vmid in hidden:
-            if row.unknown_since is None and taken.last is not None:
-                lost.setdefault(taken.last.heard_at, []).append(row.id)
+            if row.unknown_since is None and context.last is not None:
+                lost.setdefault(context.last.heard_at, []).append(row.id)
         elif row.unknown_since is not None and row.vmid in seen:
             found.append(row.id)
-        if row.reported_by != taken.agent.id:
+        if row.reported_by != context.agent.id:
             adopted.append(row.id)
     for since, ids in lost.items():
         store.mark_guests(tx, ids, unknown_since=since)
     store.mark_guests(tx, found, unknown_since=None)
-    store.mark_guests(tx, adopted, reported_by=taken.agent.id)
+    store.mark_guests(tx, adopted, reported_by=context.agent.id)
 
 
-def _named(taken: MergeContext) -> set[int]:
+def _named(context: MergeContext) -> set[int]:
     """Return the guests that a report mentions anywhere."""
-    report = taken.report
-    listed = {*(report.guests or ()), *(complete_list(taken) or ())}
+    report = context.report
+    listed = {*(report.guests or ()), *(complete_list(context) or ())}
     described = {guest.vmid for guest in report.lxc} | {guest.vmid for guest in report.qemu}
     return listed | described | {usage.vmid for usage in report.usage}
 
 
-def _hidden(taken: MergeContext, view: Mapping[int, Any]) -> set[int]:
+def _hidden(context: MergeContext, view: Mapping[int, Any]) -> set[int]:
     """Return the guests that a report should contain, but cannot because of missing permissions.
 
     The previous reading must lack them too: a large reading comes in parts, and its first part has few guests.
     """
-    if not taken.is_blind(BLIND) or taken.last is None or taken.last.at >= taken.at:
+    if not context.is_blind(BLIND) or context.last is None or context.last.at >= context.at:
         return set()
-    before = set(series.unpack(taken.last.usage).keys) if taken.last.usage is not None else set()
-    named = _named(taken)
+    before = set(series.unpack(context.last.usage).keys) if context.last.usage is not None else set()
+    named = _named(context)
     return {row.vmid for row in view.values() if row.vmid not in named and f"{row.kind}/{row.vmid}" not in before}
 
 
-def _is_lacking(taken: MergeContext, view: Mapping[int, Any]) -> bool:
-    mine = {usage.vmid for usage in taken.report.usage if taken.is_authoritative_for(usage.node)}
-    return not mine.union(taken.report.guests or ()) <= view.keys()
+def _is_lacking(context: MergeContext, view: Mapping[int, Any]) -> bool:
+    mine = {usage.vmid for usage in context.report.usage if context.is_authoritative_for(usage.node)}
+    return not mine.union(context.report.guests or ()) <= view.keys()

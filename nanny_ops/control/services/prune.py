@@ -143,12 +143,12 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
     if len(made) > MOST:
         raise ValidationFailed(f"{len(made)} guests match, and one request may cover at most {MOST}; narrow it.")
     if not request.dry:
-        made = [operations.create(tx, snapshot) for snapshot in made]
-    orders_ = [KIND.to_response(snapshot) for snapshot in made]
+        made = [operations.create(tx, order) for order in made]
+    orders_ = [KIND.to_response(order) for order in made]
     if request.dry:
         orders_ = [replace(order, id="", status="") for order in orders_]
     answer = Pruning(dry=request.dry, keep=keep, older_than_hours=hours, orders=orders_, spared=spared)
-    return answer, [] if request.dry else [snapshot.id for snapshot in made]
+    return answer, [] if request.dry else [order.id for order in made]
 
 
 def is_due(tx: Tx, now: datetime) -> bool:
@@ -166,7 +166,7 @@ def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
     for row in due:
         if row.id in reasons and (found := kept.find(tx, row.id, [row.team_id])) is not None:
             kept.put(tx, replace(found, reason=reasons[row.id]), known=True)
-    return [operations.create(tx, snapshot) for snapshot in made]
+    return [operations.create(tx, order) for order in made]
 
 
 def _demand_exists(tx: Tx, person: Person, request: PruneRequest) -> None:

@@ -152,7 +152,7 @@ def _interfaces(_api: Api, guest: Guest) -> Any:
         rows.append(_interface(f"eth{number}", mac, [*own, (link_local(mac), 64)]))
     for name, texts in guest.habits.interfaces.items():
         pairs = (text.partition("/") for text in texts)
-        rows.append(_interface(name, made_mac(name), [(pair, int(length)) for pair, _, length in pairs]))
+        rows.append(_interface(name, made_mac(name), [(address, int(length)) for address, _, length in pairs]))
     return rows
 
 

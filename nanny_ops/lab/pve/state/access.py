@@ -7,7 +7,7 @@ from nanny_ops.lab.pve.schema.permission import refused
 from nanny_ops.lab.pve.state.role import Roles, built_in
 
 ROOT = "root@pam"
-#: Paths that /access/permissions always looks at.
+#: Paths that /access/permissions always includes.
 WELL_KNOWN = ("/", "/access", "/access/groups", "/nodes", "/pool", "/sdn", "/storage", "/vms")
 
 
