@@ -155,7 +155,6 @@ def create_app(settings: Settings) -> FastAPI:
         summary="Patch Proxmox VE clusters safely, and diagnose faults in guests.",
         lifespan=lifespan,
         redirect_slashes=False,
-        generate_unique_id_function=lambda route: route.name,  # the function's name, such as list_guests
         docs_url=None,  # the built-in pages load scripts from foreign hosts, which no node's admin should run
         redoc_url=None,
         # Otherwise read from the environment at every request; /metrics covers this process.

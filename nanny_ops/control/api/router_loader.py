@@ -1,6 +1,7 @@
 """Import each router at the first request for its section, such as ``/api/patches`` or ``/health``.
 
-Building all routes takes seconds and tens of MiB, and most installations use only some of them.
+Building all routes takes seconds and tens of MiB, and most installations use only some of them. Routes are added as
+they are, since ``include_router`` would build each a second time; so the app's defaults and overrides do not reach them.
 """
 
 import re
@@ -8,7 +9,6 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from importlib import import_module
 
 from fastapi import APIRouter, FastAPI
-from starlette.routing import BaseRoute
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api.problem import flat_addresses
@@ -33,7 +33,8 @@ class RouterLoader:
         self.direct: dict[tuple[str, str], Direct] = {}
         self._app = app
         self._routers: dict[str, APIRouter] = {}
-        self._routes: dict[str, list[BaseRoute]] = {name: [] for name in sections}
+        self._names = list(sections)
+        self._own_routes = list(app.routes)
         self._pending: dict[str, list[str]] = {}
         for name, served in sections.items():
             for section in served:
@@ -48,16 +49,14 @@ class RouterLoader:
 
     def load_all(self) -> list[APIRouter]:
         """Add every router, and return them."""
-        self._include(self._routes)
-        return [self._routers[name] for name in self._routes]
+        self._include(self._names)
+        return [self._routers[name] for name in self._names]
 
     def _include(self, names: Iterable[str]) -> None:
-        routes = self._app.router.routes
         for name in [name for name in names if name not in self._routers]:
-            module, known = import_module(name), len(routes)
-            self._app.include_router(module.router)
-            self._routers[name], self._routes[name] = module.router, routes[known:]
+            module = import_module(name)
+            self._routers[name] = module.router
             self.direct.update(getattr(module, "DIRECT", {}))
-        rank = {id(route): number for number, added in enumerate(self._routes.values()) for route in added}
-        routes.sort(key=lambda route: rank.get(id(route), -1))
+        loaded = [route for name in self._names if name in self._routers for route in self._routers[name].routes]
+        self._app.router.routes = [*self._own_routes, *loaded]
         self._app.state.flat_errors = flat_addresses(self._routers.values())

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+from fastapi import Request
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
@@ -17,7 +18,7 @@ from nanny_ops.control.api import state
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.services import signature
 from nanny_ops.control.services import user as people
-from nanny_ops.control.services.principal import HostAgent
+from nanny_ops.control.services.principal import HostAgent, Principal
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import agent as agents
 from tests.unit.control.services import batch_site
@@ -26,8 +27,16 @@ Command = Callable[..., str]
 EMAIL, PASSWORD = "op@example.com", "correct horse battery staple"
 
 
+async def _agent_or_caller(request: Request) -> Principal:
+    """Let the agent call the routes that only agents may call."""
+    needs = request.scope["route"].dependant.dependencies if "route" in request.scope else ()
+    if any(needed.call is state.host_agent for needed in needs):
+        return HostAgent("a1", batch_site.TEAM, "pve1")
+    return (await state.session(request))[0]
+
+
 @pytest.fixture
-def fleet(tmp_path: Path, now: datetime, empty_store: Path) -> Iterator[TestClient]:
+def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TestClient]:
     """Return a client of the app for an operator."""
     shutil.copy(empty_store, tmp_path)
     app = create_app(Settings(data_dir=tmp_path))
@@ -38,8 +47,7 @@ def fleet(tmp_path: Path, now: datetime, empty_store: Path) -> Iterator[TestClie
     batch_site.build(control.database, now)
     control.database.write_now(lambda tx: agents.change(tx, "a1", features=list(ANNOUNCED)))
     control.database.start()
-    # Whatever only agents may do is done by the agent; everything else by the person who has signed in.
-    app.dependency_overrides = {state.host_agent: lambda: HostAgent("a1", batch_site.TEAM, "pve1")}
+    monkeypatch.setattr(state, "principal", _agent_or_caller)
     hashed = people.hash_password(PASSWORD)
     control.database.write_now(lambda tx: people.add(tx, EMAIL, "operator", hashed, now))
     client = TestClient(app, raise_server_exceptions=False)
