@@ -16,6 +16,11 @@ from nanny_ops.errors import Conflict, LoginFailed, ValidationFailed
 PASSWORD = "correct horse battery"
 
 
+@pytest.fixture
+def cheap_passwords() -> None:
+    """Keep the real cost of hashes, which these tests are about."""
+
+
 async def test_only_the_right_password_of_an_open_account_signs_in(database: Database, now: datetime) -> None:
     hashed = service.hash_password(PASSWORD)
     assert hashed.startswith("$argon2id$")
