@@ -5,10 +5,11 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from nanny_ops.control.assistant import registry
+from nanny_ops.control.assistant import registry, start_time
 from nanny_ops.control.assistant.clause import Clause
 from nanny_ops.control.assistant.fleet_view import FleetView, missing
-from nanny_ops.control.assistant.intent import search
+from nanny_ops.control.assistant.intent import search, without
+from nanny_ops.control.assistant.quantity import BOUNDS
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall
@@ -33,11 +34,13 @@ def to_call(view: FleetView, tool: str, clause: Clause, given: Mapping[str, Any]
     found, text = _guests_on_nodes(view, tool, clause, dict(given)), clause.text
     if tool != "inventory_search" and "status" in clause.arguments and not search("{by_status}", text):
         found.pop("status", None)  # as in "if pve1 goes down"
+    if "system" in found.get("columns", ()) and not search("{by_status}", text):
+        found.pop("status", None)  # as in "what OS are they running"
     if tool in CHANGING:
         _check_time(tool, text, found)
     if tool == "guest_metrics" and not found.get("targets"):
         found.setdefault("kind", "host" if search(r"cluster|fleet|swap\w*", text) else "guest")
-        found.setdefault("limit", None if {"above", "below"} & found.keys() or search("all|each|every", text) else TOP)
+        found.setdefault("limit", None if BOUNDS.keys() & found.keys() or search("all|each|every", text) else TOP)
     if "packages" in found:
         found.pop("security_only", None)
     elif tool == "package_search":
@@ -67,6 +70,11 @@ def explain_unknown(view: FleetView, tool: str, clause: Clause) -> None:
             raise missing("guest or host", word, {target.name for target in view.targets})
 
 
+def unused_words(clause: Clause) -> list[str]:
+    """Return the words of a request for a change that its plan would not follow."""
+    return without("{in_request}", start_time.PARTS.sub("", clause.text)).split()
+
+
 def _guests_on_nodes(view: FleetView, tool: str, clause: Clause, found: dict[str, Any]) -> dict[str, Any]:
     """Read a node as a place where the clause is about the guests on it."""
     hosts = {name: view.find(name)[0] for name in clause.arguments.get("targets", [])}
@@ -87,6 +95,8 @@ def _check_time(tool: str, text: str, arguments: Mapping[str, Any]) -> None:
     vague = search("{vague_time}", re.sub("window WINDOW|WINDOW( maintenance)? window", "", text))
     if tool != "patch_targets" and (vague or "window" in arguments or arguments.get("when", "now") != "now"):
         raise ValidationFailed("I can propose a reboot or dry run only for now. Try 'patch NAME tonight and reboot'.")
+    if sum(bool(start_time.PARTS.search(part)) for part in re.split("GUEST|HOST|GROUP", text)) > 1:
+        raise ValidationFailed("A plan has one start time. Ask for each time separately.")
     if vague:
         advice = "Say 'now', 'tonight', 'saturday at 02:00' or 'in window NAME'; for repeats use 'nanny-ops schedule'."
         raise ValidationFailed(f"I cannot turn '{vague[0]}' into a start time. {advice}")

@@ -8,15 +8,16 @@ from typing import Any
 from nanny_ops.control.assistant import intent, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.intent import WORD, Intent, search
+from nanny_ops.control.assistant.quantity import UNIT, quantities
 from nanny_ops.control.assistant.target_filter import Filter, labels_of
 from nanny_ops.control.assistant.tools.inventory import addresses_of
 from nanny_ops.control.assistant.tools.updates import FAMILIES, expand
-from nanny_ops.control.services.supply import gibibytes
 from nanny_ops.control.store import window as windows
 
 #: Characters of a message that are read as its question, and places at which it is split.
 MAX_QUESTION, MAX_PIECES = 600, 16
 SYSTEMS = frozenset({"debian", "ubuntu", "alpine", "fedora", "centos", "rocky", "alma", "suse", "arch", "windows"})
+_RELEASE = re.compile(r"\d\d?(\.\d+)?")
 _NUMBERS = ("two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _REWRITES = {
     "\u2019": "'",
@@ -26,6 +27,7 @@ _REWRITES = {
     r"\b(what|how|where|who|there|that)'?s\b": r"\1 is",
     r"'(?:s|re|ve|d|ll|m)\b": "",
     r"\bvirtual machine": "vm",
+    r"\bnon[- ](?=\w)": "not ",
     r"\b(?:please|pls|kindly|(?<!to )go ahead and)\b": "",
     r"\bone (?=node|host|core|cpu|day|week|month|hour)": "1 ",
     r"(?<![\w.])@(?:guest|node|agent):": "named ",
@@ -33,8 +35,10 @@ _REWRITES = {
     **{rf"(?<![\w-]){word}(?![\w-])": str(number) for number, word in enumerate(_NUMBERS, 2)},
 }
 _OPENING = re.compile(intent.expand("{opening}"))
-_BOUNDARY = re.compile(r"([?!;\n]+|[.,](?= |$)| (?:and|then|or|but|plus)(?= ))")
-_EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|leave|not(?= on| touch|$)"
+_BOUNDARY = re.compile(r"([?!;\n]+|[.,](?= |$)| (?:and|then|or(?! more| less| fewer)|but|plus)(?= ))")
+_EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|leave|not(?= touch)"
+#: What negates the name that follows it, as in "not tagged prod".
+_NOT = r"(?:not(?: running| run| tagged with|(?: (?:on|in|the|tagged|tag|node|pool|cluster))*)|without(?: the)? tag)"
 _GUEST_NOUNS = frozenset({"guest", "vm", "ct", "container", "lxc", "vmid"})
 _NAMING = _GUEST_NOUNS | {
     "node",
@@ -50,10 +54,6 @@ _NAMING = _GUEST_NOUNS | {
     "does",
 }
 _LABELS = {"tag": "tags", "tagged": "tags", "pool": "pools", "cluster": "clusters"}
-_UNIT = r"[mgt]i?b?|gigs?|cores?|v?cpus?|percent|[hd]|hours?|days?|weeks?|months?|years?|minutes?"
-_SPAN = "hour|day|week|month|quarter|year"
-_PERIOD = rf"(\d{{1,4}}) ?([hd]|(?:{_SPAN})s?)|(?:a|an|last|past|this|next) ({_SPAN})"
-_DAYS = {"h": 1 / 24, "d": 1, "w": 7, "m": 30, "q": 90, "y": 365}
 _KINDS = {
     "lxc": r"containers?|lxcs?|cts?",
     "qemu": r"vms?|kvm",
@@ -102,7 +102,10 @@ class Reader:
         pieces = ["", *_BOUNDARY.split(text, MAX_PIECES)]
         sources: list[str] = []
         found: list[Clause] = []
-        for joint, piece in zip(pieces[::2], pieces[1::2], strict=True):
+        for joint, typed in zip(pieces[::2], pieces[1::2], strict=True):
+            # In the list of a command, a guest that is called "backup" is no question about backups.
+            is_listed = found and search("{commands}", found[-1].text) and typed.strip() in self._view.names
+            piece = f" named {typed}" if is_listed and intent.is_word(typed.strip()) else typed
             clause = self._read(piece, joint)
             if not clause.text:
                 continue
@@ -122,12 +125,17 @@ class Reader:
         marked: list[str] = []
         for before, word, after in zip(["", *words], words, [*words[1:], ""], strict=False):
             excluding = bool(
-                search(_EXCEPT, " ".join(marked)) or ("exclude" in clause.arguments and before in {"and", "or"})
+                search(rf"{_EXCEPT}|{_NOT}(?: HOST| GUEST| named| and| or)*$", " ".join(marked))
+                or ("exclude" in clause.arguments and before in {"and", "or"})
             )
             marked.append(self._mark(clause, "named" if word in quoted else before, word, after, excluding=excluding))
-        clause.text = text = _OPENING.sub("", " ".join(marked))
+        # The negation of a name is in ``exclude`` now, and must not also turn the question around.
+        text = re.sub(rf"\b{_NOT} (?=GUEST|HOST|GROUP)", "", " ".join(marked))
+        clause.text = text = _OPENING.sub("", text)
         clause.intent = intent.match(text)
-        clause.arguments |= intent.arguments(clause.intent, text) | _quantities(text) | _selectors(text)
+        # A guest that is only excluded does not make "all containers" mean hosts as well.
+        selecting = text if "targets" in clause.arguments else text.replace("GUEST", "NAME")
+        clause.arguments |= intent.arguments(clause.intent, text) | quantities(text) | _selectors(selecting)
         times = " ".join(found[0].strip() for found in start_time.PARTS.finditer(text))
         clause.unknown = [word for word in clause.unknown if word not in times.split()]
         if times or search("now|immediately|asap", text):
@@ -142,22 +150,18 @@ class Reader:
         if found := re.fullmatch(r"(inv|patch)-[\da-f-]{36}", word):
             clause.arguments["investigation_id" if found[1] == "inv" else "order_id"] = word
             return "investigation" if found[1] == "inv" else "ORDER"
-        if before in SYSTEMS and re.fullmatch(r"\d\d?(\.\d+)?", word) and "os" in clause.arguments:
-            clause.arguments["os"][-1] += f" {word}"
+        if before in SYSTEMS and _RELEASE.fullmatch(word) and self._other(before):
             return "GROUP"
         if (
             named := self._label(before, word, after) or self._target(before, word, after) or self._other(word)
         ) is None:
-            if (
-                intent.is_word(word)
-                or re.fullmatch(rf"[\d.]+({_UNIT})?|n\+1", word)
-                or start_time.PARTS.fullmatch(word)
-            ):
+            if intent.is_word(word) or re.fullmatch(rf"[\d.]+({UNIT})?|n\+1", word) or start_time.PARTS.fullmatch(word):
                 return word
             spelled = intent.corrected(word)
             clause.unknown += [word] if spelled == word else []
             return spelled
         argument, value, placeholder = named
+        value += f" {after}" if argument == "os" and _RELEASE.fullmatch(after) else ""
         if argument == "window":
             clause.arguments[argument] = value
         elif excluding:
@@ -172,7 +176,7 @@ class Reader:
             return
         for target in Filter.model_validate({argument: [value]}).matching(self._view):
             clause.add("exclude", target.ref)
-            for guest in self._view.targets if target.is_node else ():
+            for guest in self._view.targets if target.is_node and argument == "targets" else ():
                 if (guest.scope, guest.node) == (target.scope, target.node):
                     clause.add("exclude", guest.ref)
 
@@ -194,7 +198,7 @@ class Reader:
         names = self._view.names
         word = word if word in names else re.sub(r"^(?:vm|ct|lxc|qemu)[-:]?(?=\d{3,9}$)", "", word)
         if word.isdecimal():
-            is_amount = re.fullmatch(_UNIT, after) or before in {"top", "than", "over", "above", "first", "at"}
+            is_amount = re.fullmatch(UNIT, after) or before in {"top", "than", "over", "above", "first", "at"}
             is_name = not is_amount and (
                 word in names or (len(word) > 2 and before in _NAMING | {"of", "and", "about"})
             )
@@ -282,33 +286,4 @@ def _selectors(text: str) -> dict[str, Any]:
             found["kind"] = other
     if status := next((status for status, pattern in _STATES.items() if search(pattern, wanted)), None):
         found["status"] = status
-    return found
-
-
-def _quantities(text: str) -> dict[str, Any]:
-    found: dict[str, Any] = {}
-    if period := search(_PERIOD, text):
-        found["days"] = int(period[1] or 1) * _DAYS[(period[2] or period[3])[0]]
-    elif recent := search("today|yesterday|last night|overnight|this morning|weekend", text):
-        found["days"] = {"yesterday": 2, "weekend": 7}.get(recent[0], 1)
-    if cores := search(r"(\d{1,4})[ -]?(?:cores?|v?cpus?)", text):
-        found["cores"] = int(cores[1])
-    for size in re.finditer(r"\b(\d{1,6}(?:\.\d{1,3})?) ?([mgt])(?:i?b|igs?)?\b( (?:of )?(?:disk|storage))?", text):
-        found["disk_gib" if size[3] else "memory_gib"] = gibibytes(size[1] + size[2])
-    for name, words in (("above", "above|over|more than|exceed\\w*|beyond"), ("below", "below|under|less than")):
-        if bound := search(rf"(?:{words}) (\d{{1,6}}(?:\.\d{{1,3}})?) ?({_UNIT})?", text):
-            found[name] = float(bound[1])
-            if size_gib := bound[2] and gibibytes(bound[1] + bound[2]):
-                found |= {
-                    name: size_gib,
-                    "metric": "disk_size"
-                    if search("{disk}", text)
-                    else "memory_used"
-                    if search(r"us\w+", text)
-                    else "memory_size",
-                }
-            elif search("{cpu}", bound[2] or ""):
-                found["metric"] = "cores"
-    if top := search(r"(?:top|first|which) (\d{1,3})|(\d{1,3}) (?:most|least|\w+est)", text):
-        found["limit"] = max(1, int(top[1] or top[2]))
     return found

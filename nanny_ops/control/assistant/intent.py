@@ -58,6 +58,11 @@ def search(pattern: str, text: str) -> re.Match[str] | None:
     return _compile(pattern).search(text) if pattern else None
 
 
+def without(pattern: str, text: str) -> str:
+    """Return a text without the whole words that match a pattern."""
+    return _compile(pattern).sub("", text)
+
+
 def match(text: str) -> Intent | None:
     """Return the first intent of a clause."""
     return next(

@@ -13,11 +13,13 @@ from nanny_ops.control.assistant.call_arguments import (
     explain_unknown,
     pick,
     to_call,
+    unused_words,
 )
 from nanny_ops.control.assistant.clause import MAX_QUESTION, Clause, Reader
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.follow_up import FollowUp
 from nanny_ops.control.assistant.intent import REPLIES, Intent, search
+from nanny_ops.control.assistant.quantity import NUMERIC
 from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
 from nanny_ops.control.assistant.tool import some
 from nanny_ops.errors import NotFound, ValidationFailed
@@ -112,11 +114,22 @@ class _Planner:
         if clause.advisories:
             shown = "updates of the named software" if "packages" in arguments else "security updates of any package"
             self.notes.append(f"I cannot look up {some(clause.advisories)}, so this covers pending {shown}.")
+        calls = []
         for tool in tools:
             chained = {"targets": [PREVIOUS]} if tool in CHANGING and tool != tools[0] else {}
-            call = to_call(self._view, tool, clause, self._texts(tool, clause) | arguments | chained)
-            if call not in self.calls:
-                self.calls.append(call)
+            calls.append(to_call(self._view, tool, clause, self._texts(tool, clause) | arguments | chained))
+        self.calls += [call for call in self._checked(clause, calls) if call not in self.calls]
+
+    def _checked(self, clause: Clause, calls: list[ToolCall]) -> list[ToolCall]:
+        """Refuse a change that would leave out a condition, and note a number that no tool takes."""
+        if calls[-1].tool in CHANGING:
+            _refuse_change(unused_words(clause))
+        elif "limit" not in clause.arguments and (number := search(r"(?!1\b)\d[\d.]*\w*", clause.text)):
+            taken = {name for call in calls for name in call.arguments}
+            if not taken & {*NUMERIC, "hours", "failures", "when", "text", "issue"}:
+                self.notes.append(f"I could not apply '{number[0]}', and answered without it.")
+                return [replace(call, score=0.6) for call in calls]
+        return calls
 
     def _continued(self, clause: Clause, tools: list[str]) -> list[str]:
         """Return the tools of a clause like "do it", whose meaning depends on what came before."""
@@ -134,9 +147,9 @@ class _Planner:
     def _is_understood(self, clause: Clause, tool: str, *, weak: bool) -> bool:
         """Return whether a clause can be answered despite unknown words. Raises NotFound, ValidationFailed."""
         explain_unknown(self._view, tool, clause)
-        words = some([f"'{word[:40]}'" for word in clause.unknown])
-        if words and tool in CHANGING:
-            raise ValidationFailed(f"I did not understand {words}, so I propose nothing. Try 'patch NAME tonight'.")
+        if tool in CHANGING:
+            _refuse_change(clause.unknown)
+        words = _quoted(clause.unknown)
         if words and (weak or 2 * len(clause.unknown) > len(clause.text.split())):
             self.notes.append(REPLIES["unknown"])
             return False
@@ -149,6 +162,16 @@ class _Planner:
             return {"text": "\n".join(self._state.references.values()) or self._question.partition(": ")[2]}
         investigation_id = None if "targets" in clause.arguments else self._state.memory.investigation_id
         return dict.fromkeys(("issue", "text"), self._question[:LONGEST_ISSUE]) | {"investigation_id": investigation_id}
+
+
+def _quoted(words: Sequence[str]) -> str:
+    return some([f"'{word[:40]}'" for word in dict.fromkeys(words)])
+
+
+def _refuse_change(words: Sequence[str]) -> None:
+    if words:
+        advice = "Try 'patch NAME tonight', or use 'nanny-ops rollout' for more options."
+        raise ValidationFailed(f"I did not understand {_quoted(words)}, so I propose nothing. {advice}")
 
 
 def _entities(view: FleetView, calls: Sequence[ToolCall]) -> dict[str, list[Any]]:
@@ -164,5 +187,5 @@ def _entities(view: FleetView, calls: Sequence[ToolCall]) -> dict[str, list[Any]
         "packages": values("packages"),
         "metrics": values("metric"),
         "time_ranges": values("days", "when", "window"),
-        "thresholds": values("above", "below"),
+        "thresholds": values("above", "below", "at_least", "at_most"),
     }

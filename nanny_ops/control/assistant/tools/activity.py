@@ -15,7 +15,7 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store import task as tasks
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
-from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.operation import GOOD, OPEN
 from nanny_ops.protocol.rollout import FINAL_STATES
 
 #: The newest rows that a tool looks through.
@@ -49,6 +49,7 @@ class Orders(Since):
     days: float = Field(default=90, gt=0, le=3650, description="Days to look back")
     order: Literal["patch", "reboot"] = "patch"
     failed: bool = False
+    unfinished: bool = Field(default=False, description="Only orders that wait or run")
     invert: bool = Field(default=False, description="List the targets without a successful order instead")
 
 
@@ -67,13 +68,15 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
     ]
     if args.failed:
         orders = [(target, row) for target, row in orders if row.outcome and row.outcome not in GOOD]
+    if args.unfinished:
+        orders = [(target, row) for target, row in orders if row.status in OPEN]
     rows = [
         target.row(
             ordered=minute(row.created_at / 1e6), outcome=row.outcome or row.status, reason=row.reason, order=row.id
         )
         for target, row in orders
     ]
-    noun = f"{'failed ' * args.failed}{args.order} order"
+    noun = f"{'failed ' * args.failed}{'unfinished ' * args.unfinished}{args.order} order"
     summary = args.summarize(noun, [row["outcome"] for row in rows], capped=len(found) == SEARCHED)
     subjects = list(dict.fromkeys(target for target, _ in orders))
     if args.invert:
@@ -81,6 +84,8 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
         subjects = [target for target in targets if target not in done]
         rows = [target.row(status=target.status) for target in subjects]
         summary = f"{len(subjects)} of {count(len(targets), 'target')} had no successful {noun}. {summary}"
+    elif rows and args.order == "patch":
+        summary += " 'nanny-ops patch show ORDER' lists the packages, and the audit log has who ordered it."
     return ToolResult(summary=summary, rows=rows, subjects=[target.ref for target in subjects], sources=["/api/orders"])
 
 
@@ -169,7 +174,8 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     summary = f"{count(schedule_count, 'schedule')} and {count(window_count, 'maintenance window')}."
     if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
         summary += f" The next window to open is {min(starts)[1]}, at {min(starts)[0]}."
-    summary += f" The latest rollout is {rollouts[0].state}." if rollouts else " There is no rollout."
+    states = [f"{row['name']} ({row['state'].replace('_', ' ')})" for row in rows if row["type"] == "rollout"]
+    summary += f" The latest and the unfinished rollouts: {some(states)}." if states else " There is no rollout."
     return ToolResult(summary=summary, rows=rows, sources=["/api/schedules", "/api/windows", "/api/rollouts"])
 
 

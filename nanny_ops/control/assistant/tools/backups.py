@@ -29,18 +29,24 @@ class SnapshotCheck(Check):
 def backup_coverage(view: FleetView, args: BackupCheck) -> ToolResult:
     """List guests that no backup job includes, or that have no recent backup."""
     verdicts: list[Verdict] = []
+    stale = 0
     for guest in args.guests(view):
         backup = guest.body.get("backup") or {}
         last, covered = backup.get("last_at"), backup.get("covered")
         never = backup.get("found") is False
         recent = view.now.timestamp() - last <= args.days * DAY if last else False if never else None
+        stale += recent is False
         parts = {"both": (covered, recent), "job": (covered,), "backup": (recent,)}[args.require]
         values = {"in_backup_job": covered, "last_backup": minute(last) or ("never" if never else "unknown")}
         verdicts.append((guest, True if False in parts else None if None in parts else False, values))
     recently = f"backup from the last {count(round(args.days, 2), 'day')}"
     needs = {"both": ["backup job", recently], "job": ["backup job"], "backup": [recently]}[args.require]
     yes, no = f"have no {' or no '.join(needs)}", f"have a {' and a '.join(needs)}"
-    return tally(verdicts, args, yes, no, "the agent has not read the jobs or the backup storage", GUESTS)
+    result = tally(verdicts, args, yes, no, "the agent has not read the jobs or the backup storage", GUESTS)
+    if args.require != "both" or args.invert or not result.subjects:
+        return result
+    jobless = sum(values["in_backup_job"] is False for _, _, values in verdicts)
+    return extend(result, f"Without a job: {jobless}; without such a backup: {stale}.", jobless=jobless, stale=stale)
 
 
 def snapshot_age_audit(view: FleetView, args: SnapshotCheck) -> ToolResult:

@@ -1,5 +1,6 @@
 """Which hosts and guests there are, and how they are configured."""
 
+import re
 from collections import Counter
 from collections.abc import Callable
 from typing import Any, Literal
@@ -7,7 +8,8 @@ from typing import Any, Literal
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.assistant.target_filter import Check, Filter, system_of
+from nanny_ops.control.assistant.price_list import disks_of
+from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
 from nanny_ops.control.assistant.tool import (
     GUESTS,
     NAMED,
@@ -24,7 +26,7 @@ from nanny_ops.control.assistant.tool import (
 )
 from nanny_ops.protocol.assistant import ToolResult
 
-Column = Literal["size", "addresses", "system", "tags", "pool"]
+Column = Literal["size", "addresses", "system", "tags", "pool", "network", "disks"]
 Setting = Literal["privileged", "onboot", "protection", "lock", "guest_agent", "tags"]
 #: How a setting is read, and what is said if it is on and off.
 SETTINGS: dict[Setting, tuple[Callable[[Target], Any], str, str]] = {
@@ -52,7 +54,8 @@ SETTINGS: dict[Setting, tuple[Callable[[Target], Any], str, str]] = {
 class Search(Filter):
     """Selects targets, and what to show of them."""
 
-    columns: list[Column] = Field(default=["size"], max_length=5)
+    columns: list[Column] = Field(default=["size"], max_length=7)
+    storages: Names = Field(default=[], description="Only guests with a disk on one of these")
     group_by: Literal["none", "node", "cluster", "system"] = "none"
 
 
@@ -71,8 +74,12 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
     """Find and count hosts and guests, with their status, size, addresses, system or tags."""
     among = args.model_copy(update={"status": "any"}).machines(view)
     found = among if len(among) == 1 and args.targets else args.matching(view)
+    if storages := {name.lower() for name in args.storages}:
+        found = [target for target in found if storages.intersection(map(str.lower, disks_of(target)))]
     rows = [_row(view, target, args) for target in found]
-    if len(among) == 1 and args.targets:
+    if storages:
+        summary = f"With a disk on {some(args.storages)}: {len(found)} of {len(among)} {noun_of(among)}."
+    elif len(among) == 1 and args.targets:
         summary = _describe(found[0])
     elif args.status in {"any", "template"}:
         groups = [[target for target in found if bool(target.vmid) == is_guest] for is_guest in (False, True)]
@@ -90,6 +97,9 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
         keys = (system_of(view, item) if args.group_by == "system" else getattr(item, args.group_by) for item in found)
         rows = [{args.group_by: key or "unknown", "count": number} for key, number in Counter(keys).most_common()]
         summary += f" By {args.group_by}: " + some([f"{row[args.group_by]} {row['count']}" for row in rows]) + "."
+    elif args.columns == ["system"]:
+        systems = Counter(row["system"] for row in rows).most_common()
+        summary += f" Systems: {some([f'{name} on {number}' for name, number in systems])}."
     sources = sorted({GUESTS if target.vmid else NODES for target in among})
     figures = {"matching": len(found)}
     return ToolResult(summary=summary, rows=rows, figures=figures, subjects=refs(found), sources=sources)
@@ -123,6 +133,11 @@ def _row(view: FleetView, target: Target, args: Search) -> dict[str, Any]:
         row["tags"] = " ".join(target.tags) or "none"
     if "pool" in args.columns:
         row["pool"] = target.body.get("pool") or "none"
+    if "network" in args.columns:
+        devices = [f"{key} {value}" for key, value in sorted(target.body.items()) if re.fullmatch(r"net\d+", key)]
+        row["network"] = "; ".join(devices) or "unknown"
+    if "disks" in args.columns and target.vmid:
+        row["disks"] = some([f"{size:g} GiB on {name or 'unknown'}" for name, size in disks_of(target).items()])
     return row
 
 

@@ -1,5 +1,6 @@
 """The load of hosts and guests: now, over time, and with another size."""
 
+import operator
 from datetime import timedelta
 from typing import Any, Literal
 
@@ -52,6 +53,7 @@ METRICS: dict[Metric, tuple[str, str, str]] = {
     "memory_size": ("memory_gib", "memory size", " GiB"),
     "disk_size": ("disk_gib", "disk size", " GiB"),
 }
+_BOUNDS = {"above": operator.gt, "at_least": operator.ge, "below": operator.lt, "at_most": operator.le}
 _SIZES = ("cores", "memory_size", "disk_size")
 _ALWAYS = ("cpu_percent", "memory_percent", "memory_used_gib", "memory_gib")
 
@@ -63,6 +65,8 @@ class Ranking(Filter):
     lowest: bool = False
     above: Amount | None = None
     below: Amount | None = None
+    at_least: Amount | None = None
+    at_most: Amount | None = None
     days: int = Field(default=0, ge=0, le=90, description="Rank CPU or memory by the peak of these days; 0 is now")
 
 
@@ -102,24 +106,29 @@ def guest_metrics(view: FleetView, args: Ranking) -> ToolResult:
         return insufficient(f"the {name} of {listed(targets)} is not known.", GUESTS)
     ranked = sorted(known, key=lambda target: known[target], reverse=not args.lowest)
     top = f"{known[ranked[0]]:g}{unit}"
-    if args.above is not None or args.below is not None:
-        low, high = -1 if args.above is None else args.above, float("inf") if args.below is None else args.below
-        ranked = [target for target in ranked if low < known[target] < high]
-        bounds = [f"{word} {bound:g}{unit}" for word, bound in (("above", args.above), ("below", args.below)) if bound]
-        summary = (
-            f"The {name} is {' and '.join(bounds) or 'in range'} on {len(ranked)} of {len(known)} {noun_of(known)}."
-        )
+    figures = {"mean": round(sum(known.values()) / len(known), 2)}
+    if bounds := {key: bound for key in _BOUNDS if (bound := getattr(args, key)) is not None}:
+        ranked = [item for item in ranked if all(_BOUNDS[key](known[item], bound) for key, bound in bounds.items())]
+        words = " and ".join(f"{key.replace('_', ' ')} {bound:g}{unit}" for key, bound in bounds.items())
+        if len(bounds) == 2 and args.at_least is not None and args.at_least == args.at_most:
+            words = f"{args.at_least:g}{unit}"
+        summary = f"The {name} is {words} on {len(ranked)} of {len(known)} {noun_of(known)}."
     elif len(known) == 1:
         summary = f"The {name} of {ranked[0].ref} is {top}."
     else:
         end = "lowest" if args.lowest else "highest"
         summary = f"{ranked[0].ref} has the {end} {name} of {len(known)} {noun_of(known)}: {top}."
+        summary += f" The mean is {figures['mean']:g}{unit}"
+        if not unit.endswith(("%", "days")) and not past:
+            figures["sum"] = round(sum(known.values()), 2)
+            summary += f", and the sum {figures['sum']:.10g}{unit}"
+        summary += "."
         ranked = ranked[: args.limit]
     if unknown := [target for target in targets if target not in known]:
         summary += f" Unknown for {listed(unknown)}."
     rows = [target.row(**{key: values[target].get(key) for key in (column, *_ALWAYS)}) for target in ranked]
     sources = [GUEST_HISTORY] if past else sorted({GUESTS if target.vmid else NODES for target in known})
-    return ToolResult(summary=summary, rows=rows, subjects=refs(ranked), sources=sources)
+    return ToolResult(summary=summary, rows=rows, figures=figures, subjects=refs(ranked), sources=sources)
 
 
 def idle_guests(view: FleetView, args: Period) -> ToolResult:

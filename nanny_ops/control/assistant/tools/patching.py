@@ -16,12 +16,13 @@ from pydantic import Field
 from nanny_ops.control.assistant import start_time
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
-from nanny_ops.control.assistant.target_filter import Filter, Name, Names
+from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
 from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, listed, refs, some
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
-from nanny_ops.control.services import patch_batch, rollout, rollout_plan, schedule, window
+from nanny_ops.control.services import patch_batch, preview, rollout, rollout_plan, schedule, window
 from nanny_ops.control.store.rollout import Progress
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
@@ -50,6 +51,8 @@ class _Proposal:
     plans: list[tuple[RolloutPlan, list[Target]]] = field(default_factory=list)
     unscanned: list[Target] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
+    #: Targets whose package manager cannot upgrade single packages.
+    only_whole: set[Target] = field(default_factory=set)
     start: datetime | None = None
     when: str = "now"
 
@@ -94,6 +97,9 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
             proposal.unscanned.append(target)
         elif wanted:
             due.append(target)
+    if proposal.start:
+        systems = {target: system_of(view, target).replace(" ", ":") for target in due}
+        proposal.only_whole = {target for target in due if script_for([systems[target]])[0] in preview.WHOLE}
     for targets in _groups(due):
         only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
         _add_plan(view, proposal, _request(targets, only, args), targets)
@@ -246,8 +252,15 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         depends_on=[dry_run.step_id],
         team_id=request.team_id,
         tool="patch_targets",
-        arguments={"request": to_builtins(request), "start": proposal.start and proposal.start.isoformat()},
+        arguments={"request": to_builtins(request), "start": proposal.start and proposal.start.isoformat()}
+        | ({"packages": _names(plan)} if proposal.start and not proposal.only_whole & set(targets) else {}),
     )
+
+
+def _names(plan: RolloutPlan) -> list[str]:
+    """Return the packages that a plan upgrades; none if an order could not name them all."""
+    names = sorted({package.name for package in plan.packages() if package.old_version})
+    return names if len(names) <= preview.MOST else []
 
 
 def _scans(targets: Sequence[Target]) -> Iterator[Action]:
@@ -287,7 +300,9 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     except (Conflict, ValidationFailed):
         raise Conflict("Targets or updates have changed since this plan was made; ask again for a new one.") from None
     if start and start > view.now:
-        made = _schedule(view, request, start)
+        # A schedule plans again at its start, and would install whatever is pending by then.
+        only = action.arguments.get("packages") or request.policy.only
+        made = _schedule(view, replace(request, policy=replace(request.policy, only=only)), start)
         message = f"Scheduled for {start:%a %Y-%m-%d %H:%M %Z}. See 'nanny-ops schedule show {name}'."
     else:
         if start:

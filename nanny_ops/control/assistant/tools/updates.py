@@ -17,14 +17,20 @@ from nanny_ops.control.assistant.tool import (
     count,
     extend,
     insufficient,
+    listed,
     minute,
     refs,
     some,
     tally,
 )
 from nanny_ops.control.services import end_of_life as support
+from nanny_ops.control.services import hold
 from nanny_ops.control.store import assistant as store
+from nanny_ops.control.store import package_exception
+from nanny_ops.control.store.package_exception import Tagged
 from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.patch_report import System
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
@@ -40,6 +46,12 @@ FAMILIES = {
     "postgres": ("postgresql*", "libpq*"),
     "docker": ("containerd*", "runc"),
     "java": ("openjdk*",),
+    "log4j": ("liblog4j*",),
+    # Holes that are better known than their software.
+    "log4shell": ("liblog4j*", "log4j*"),
+    "heartbleed": ("openssl*", "libssl*"),
+    "regresshion": ("openssh*",),
+    "shellshock": ("bash",),
 }
 NO_SCAN = "no current dry run"
 
@@ -103,6 +115,34 @@ def security_updates(view: FleetView, args: UpdateCheck) -> ToolResult:
     return _updates(view, args, security=not args.packages)
 
 
+def scan_status(view: FleetView, args: Check) -> ToolResult:
+    """List hosts and guests without a current dry run, whose pending updates are therefore unknown."""
+    verdicts: list[Verdict] = []
+    for target in args.machines(view):
+        looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
+        values = {"status": target.status, "dry_run": minute((looked_at or 0) / 1e6) or "never"}
+        verdicts.append((target, not is_scanned(view, target), values))
+    return tally(verdicts, args, "have no current dry run", "have a current dry run", "", UPKEEP)
+
+
+def held_packages(view: FleetView, args: Filter) -> ToolResult:
+    """List the packages that package exceptions hold back, with their reasons."""
+    active = {team: package_exception.active(view.tx, team, micros(view.now)) for team in view.person.teams}
+    held: dict[Hold, list[Target]] = defaultdict(list)
+    for target in args.machines(view):
+        guest = Tagged(target.id, ";".join(target.tags)) if target.vmid else None
+        for item in hold.of(active[target.team_id], target.agent, guest, target.order_target) if target.agent else ():
+            held[item].append(target)
+    rows = [
+        {"package": item.name, "on": listed(targets), "reason": item.reason, "until": item.expires_at}
+        for item, targets in held.items()
+    ]
+    names = some(sorted({item.name for item in held})) or "no package"
+    summary = f"Package exceptions hold back {names}. Holds of a target's own package manager are not listed."
+    subjects = refs(dict.fromkeys(target for targets in held.values() for target in targets))
+    return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/package-exceptions"])
+
+
 def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
     """Show the installed versions of packages that a dry run or patch has reported."""
     found = packages_of(view, args.machines(view), args.packages, pending=False)
@@ -133,7 +173,7 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
     verdicts: list[Verdict] = []
     for target in args.machines(view):
         system = view.upkeep[target].kept.body.get("system") if target in view.upkeep else None
-        end = support.judge(System(**system) if system else None, view.now.date())
+        end = support.get_status(System(**system) if system else None, view.now.date())
         values = {"system": system_of(view, target), "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))
     yes, no = "run a release at or near its end of life", "run a supported release"
@@ -154,7 +194,8 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     result = tally(verdicts, args, f"have {what}", f"have no {what}", why, UPKEEP)
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
-        return extend(result, "No dry run has listed such a package; a fix that is newer than the dry runs is unknown.")
+        doubt = "That may not be its package's name, or its fix may be newer than the dry runs."
+        return replace(result, summary=f"No dry run has ever listed {some(args.packages)}. {doubt} {result.summary}")
     if result.status != "ok":
         return extend(result, "Say 'scan them' to get one.")
     if args.invert or not total:
@@ -188,6 +229,8 @@ def _package_row(package: Package) -> dict[str, Any]:
 TOOLS = (
     Tool(pending_updates, "patching"),
     Tool(security_updates, "security"),
+    Tool(scan_status, "patching"),
+    Tool(held_packages, "patching"),
     Tool(package_search, "patching"),
     Tool(reboot_required, "patching"),
     Tool(end_of_life, "security"),

@@ -32,6 +32,25 @@ Hi, is everything alright with my cluster? | fleet_health | -
 can I fit another VM with 16 GB and 4 cores? | node_capacity | -
 when will local-lvm run out of space? | storage_pools capacity_forecast | -
 would web1 cope with 1 core and 2 GB? | performance_predictor | web1
+which guests are not tagged prod? | inventory_search | wiki backup legacy
+which guests not on pve1 have updates? | pending_updates | web2
+which non-prod guests have no backup? | backup_coverage | wiki
+which guests are not running debian 13? | inventory_search | wiki backup legacy
+how many guests have fewer than 2 cores? | guest_metrics | wiki backup
+which guests have 4 GB or more RAM? | guest_metrics | web1 web2 db1
+which guests have 2 cores? | guest_metrics | web2 legacy
+which guests have been up for more than 3 days? | guest_metrics | web1 db1
+what OS are the dev containers running? | inventory_search | wiki legacy
+which guests are on the storage nas? | inventory_search | db1
+what's the mac address of web1 | inventory_search | web1
+are any disks nearly full? | storage_pools guest_metrics | -
+which guests have never been scanned? | scan_status | backup legacy
+which containers were scanned? | scan_status | web1 web2 wiki
+are any packages held back? | held_packages | -
+is anything waiting for my approval? | schedule_overview | -
+who patched web1? | patch_history | -
+what is being patched right now? | patch_history | -
+is heartbleed an issue for us? | security_updates | web1 web2
 patch the prod guests but not web2 | patch_targets | web1 db1
 could you apply security updates to the web servers this weekend? | patch_targets | web1 web2
 """.strip().splitlines()
@@ -57,6 +76,8 @@ async def test_a_question_gets_its_answer(known: Site, line: str) -> None:
         ("delete web1", "cannot make that change"),
         ("don't patch web1", "Nothing is changed"),
         ("do it", "did not understand"),
+        ("don't reboot web1", "Nothing is changed"),
+        ("when is the next backup?", "do not report"),
         ("reboot", "Which host or guest"),
         ("patch the guests that have a backup", "cannot select"),
         ("patch the purple guests", "propose nothing"),
@@ -71,6 +92,7 @@ async def test_what_is_unclear_calls_no_tool(known: Site, question: str, reply: 
 
 async def test_what_was_left_aside_is_said(known: Site) -> None:
     assert "cannot look up CVE-2026-1234" in await known.answer("are we vulnerable to CVE-2026-1234?")
+    assert "could not apply '20'" in await known.answer("which guests are cheaper than 20 euros?")
     assert "'purple'" in await known.answer("which purple guests have no backup?")
 
 

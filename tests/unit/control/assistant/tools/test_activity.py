@@ -11,6 +11,8 @@ def test_history_has_patches_but_no_dry_runs(site: Site) -> None:
     assert {row["order"] for row in site.call("patch_history").rows} == {"good", "bad"}
     assert site.call("patch_history", failed=True).subjects == ["web2"]
     assert site.call("patch_history", invert=True, tags=["prod"]).subjects == ["web2", "db1"]
+    site.database.write_now(lambda tx: site.order(tx, "now", "db1", request={"mode": "apply"}, status="running"))
+    assert site.call("patch_history", unfinished=True).subjects == ["db1"]
 
 
 def test_failed_tasks_belong_to_a_guest_and_a_period(known: Site) -> None:

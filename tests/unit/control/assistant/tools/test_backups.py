@@ -4,6 +4,7 @@ from tests.unit.control.assistant.site import Site
 def test_a_guest_needs_a_job_and_a_recent_backup(known: Site) -> None:
     found = known.call("backup_coverage")
     assert (found.subjects, found.unknown) == (["web2", "wiki"], ["backup"])
+    assert found.summary.endswith("Without a job: 1; without such a backup: 2.")
     assert [row["last_backup"] for row in found.rows] == ["never", "2026-01-21 02:00 UTC"]
     assert (
         known.call("backup_coverage", days=11).subjects

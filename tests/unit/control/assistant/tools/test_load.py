@@ -5,6 +5,7 @@ from tests.unit.control.assistant.site import Site
 def test_rankings_and_thresholds(known: Site) -> None:
     assert known.call("guest_metrics", kind="guest", limit=2).subjects == ["db1", "web2"]
     assert known.call("guest_metrics", kind="guest", metric="memory", below=50).subjects == ["web1"]
+    assert known.call("guest_metrics", tags=["prod"], metric="cores", limit=1).figures == {"mean": 4.67, "sum": 14}
     assert known.call("guest_metrics", metric="network").status == "insufficient_data"
 
 

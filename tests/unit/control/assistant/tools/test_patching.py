@@ -3,7 +3,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.control.services import rollout_view, window
+from nanny_ops.control.services import rollout_view, schedule_view, window
 from nanny_ops.control.store.tables import packages
 from nanny_ops.errors import Conflict, Forbidden
 from nanny_ops.protocol.window import WindowRequest
@@ -29,6 +29,12 @@ async def test_tonight_becomes_a_one_time_schedule_in_the_nodes_time_zone(site: 
     assert [(order.vmid, order.request["mode"]) for order in site.placed("patch") if order.batch_id] == [
         (105, "dry-run")
     ]
+
+
+async def test_a_schedule_installs_only_the_packages_of_the_approved_plan(site: Site) -> None:
+    site.approve(*(await site.ask("patch web1 and web2 tonight")).pending_actions)
+    [schedule], _ = site.database.read_now(lambda tx: schedule_view.page(tx, site.person, 1, 0, "", site.now))
+    assert schedule.policy.only == ["libssl3", "nginx", "openssl"]
 
 
 async def test_a_namesake_with_the_same_vmid_elsewhere_is_not_patched(site: Site) -> None:

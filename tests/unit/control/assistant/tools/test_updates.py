@@ -1,7 +1,8 @@
 from datetime import timedelta
 
+from nanny_ops.control.store import package_exception
 from nanny_ops.control.store.tables import packages
-from tests.unit.control.assistant.site import Site
+from tests.unit.control.assistant.site import TEAM, Site
 
 
 def test_pending_updates_are_counted_and_unscanned_guests_are_unknown(known: Site) -> None:
@@ -35,3 +36,15 @@ def test_an_old_dry_run_clears_nobody_but_still_warns(known: Site) -> None:
 def test_reboots_and_old_releases(known: Site) -> None:
     assert known.call("reboot_required").subjects == ["db1"]
     assert known.call("end_of_life").subjects == ["wiki"]
+
+
+def test_software_that_no_dry_run_knows_gets_no_all_clear(known: Site) -> None:
+    assert known.call("security_updates", packages=["opensll"]).summary.startswith("No dry run has ever listed")
+
+
+def test_a_held_package_names_its_targets(site: Site) -> None:
+    assert site.call("held_packages").rows == []
+    held = package_exception.Held("one", TEAM, "group", "service-web", "nginx", "Breaks the shop", site.person.id, 0)
+    site.database.write_now(lambda tx: package_exception.add(tx, held))
+    [row] = site.call("held_packages").rows
+    assert (row["package"], row["on"], row["reason"]) == ("nginx", "web1, web2", "Breaks the shop")
