@@ -8,6 +8,8 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import CloseCode, Frame, Opcode
 from websockets.protocol import State
 
+from nanny_ops.control.api.socket_frame import SEND_AT_ONCE
+
 #: Seconds in which a client may still send after a fatal error.
 LINGER = 2.0
 #: Bytes of frames that are collected for one write.
@@ -56,9 +58,17 @@ class SocketProtocol(WebSocketsSansIOProtocol):
         # The events of a run come in bursts, and a system call for each frame would be most of their cost.
         if not self._pending:
             self.loop.call_soon(self._flush)
-        self._pending += _shared_frame(text) if len(text) < WRITE_SIZE else _frame(text)
+        self._pending += _frame(text)
         if len(self._pending) >= WRITE_SIZE:
             self._flush()
+
+    def send_at_once(self, texts: tuple[str, ...]) -> bool:
+        """Write frames without waiting; return False, with nothing written, if the client cannot take them now."""
+        if not self.writable.is_set() or self.conn.state is not State.OPEN or self.transport.is_closing():
+            return False
+        self._flush()
+        self.transport.write(_shared_frames(texts))
+        return True
 
     def _flush(self) -> None:
         data, self._pending = self._pending, b""
@@ -67,6 +77,7 @@ class SocketProtocol(WebSocketsSansIOProtocol):
 
     async def run_asgi(self) -> None:
         """Run the application; then drop a client that does not read, for which closing would wait forever."""
+        self.scope["extensions"][SEND_AT_ONCE] = {"send": self.send_at_once}
         await super().run_asgi()
         if not self.disconnected and self.transport.get_write_buffer_size():
             self.loop.call_later(self.close_timeout, self.transport.abort)
@@ -76,5 +87,7 @@ def _frame(text: str) -> bytes:
     return Frame(Opcode.TEXT, text.encode()).serialize(mask=False)
 
 
-#: All connections of a user get the same frames.
-_shared_frame = lru_cache(maxsize=64)(_frame)
+@lru_cache(maxsize=4)
+def _shared_frames(texts: tuple[str, ...]) -> bytes:
+    """Encode frames once for all connections of a user."""
+    return b"".join(map(_frame, texts))

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -32,6 +32,10 @@ class Item(NamedTuple):
     texts: Sequence[str]
     owner_id: str = ""
     teams: Collection[str] = ()
+
+    def texts_for(self, who: Person) -> Sequence[str]:
+        """Return the frames, or none if the person has left one of the teams."""
+        return self.texts if all(team in who.roles for team in self.teams) else ()
 
 
 def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, bool]:
@@ -70,6 +74,8 @@ class Connection:
     totals: Counter[str]
     #: The team that the handshake has named, if any.
     team_id: str = ""
+    #: Writes frames without waiting, if the client can take them; None if the server has no such extension.
+    send_at_once: Callable[[tuple[str, ...]], bool] | None = None
     #: Ends the wait for messages.
     deadline: asyncio.Timeout | None = None
     closing: tuple[int, str] | None = None
@@ -97,6 +103,16 @@ class Connection:
         if self.closing is None:
             self._outbox.append(item)
             self._wake()
+
+    def deliver(self, items: Sequence[Item], texts: tuple[str, ...] | None) -> None:
+        """Write live events as their ``texts`` if nothing is ahead of them; else, or without texts, queue them."""
+        is_behind = self.held or self._writer or self._outbox or self._replay or items[0].seq <= self.position
+        if texts is not None and not (is_behind or self.closing) and self.send_at_once and self.send_at_once(texts):
+            self.position = items[-1].seq
+            self.totals["total_messages_sent"] += len(texts)
+            return
+        for item in items:
+            self.offer(item)
 
     def reply(self, kind: str, **fields: Any) -> None:
         """Queue a frame that is no event."""
@@ -180,6 +196,5 @@ class Connection:
             await self.put(frames.encode("resumed", self.control.clock().timestamp(), payload={"last_seq": upto}))
 
     async def _write_item(self, who: Person, item: Item) -> None:
-        if all(team in who.roles for team in item.teams):
-            for text in item.texts:
-                await self.put(text)
+        for text in item.texts_for(who):
+            await self.put(text)

@@ -9,6 +9,8 @@ from nanny_ops.control.store.run import RunEvent
 from nanny_ops.errors import Forbidden, NannyError, TokenExpired, TokenMissing, Unauthorized
 
 SUPERVISOR = "Supervisor"
+#: The ASGI extension of ``nanny-ops serve`` that writes frames without a task.
+SEND_AT_ONCE = "nanny.send_at_once"
 #: Types of frames by the type of their event; other events are not sent.
 TYPES = {
     "run.started": "agent_started",

@@ -3,23 +3,26 @@
 import asyncio
 import contextlib
 from collections import Counter
+from collections.abc import Sequence
 from functools import partial
 
 import structlog
 
-from nanny_ops.control.api.socket_connection import TOO_SLOW, Connection, identify, read_items
+from nanny_ops.control.api.socket_connection import TOO_SLOW, Connection, Item, identify, read_items
 from nanny_ops.control.api.socket_frame import Close, closing_for
 from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import LOOK_EVERY
 from nanny_ops.control.store import event as events
-from nanny_ops.errors import Forbidden, Internal, Unauthorized, Unavailable
+from nanny_ops.errors import Forbidden, Internal, NannyError, Unauthorized, Unavailable
 
 log = structlog.get_logger()
 #: Sweeps between two pings, and until a client that sends or reads nothing is closed.
 PING_EVERY, PATIENCE = 30, 60
 #: Seconds to collect further events, for each connection of the user with the most: a round of writes takes about as
 #: long whatever it carries, and delays the commits of the run.
-COLLECT = 0.00003
+COLLECT = 0.00001
+#: Characters that are written to a connection at once; more go through its queue, which waits for a slow client.
+AT_ONCE = 256 * 1024
 
 
 class Hub:
@@ -88,15 +91,31 @@ class Hub:
                 more = False
                 with contextlib.suppress(Unavailable):  # the events are sent when the database is back
                     items, seq, more = await self._control.database.read(partial(read_items, seq=seq))
-                    for item in items:
-                        for connection in self.by_user.get(item.owner_id, ()):
-                            connection.offer(item)
+                    for owner_id in {item.owner_id for item in items} & self.by_user.keys():
+                        await self._deliver(owner_id, [item for item in items if item.owner_id == owner_id])
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(0 if more else LOOK_EVERY):
                         await woken.wait()
                 await asyncio.sleep(COLLECT * max(map(len, self.by_user.values()), default=0))
         finally:
             stop()
+
+    async def _deliver(self, owner_id: str, items: Sequence[Item]) -> None:
+        """Pass events to a user's connections, and check each of their tokens once."""
+        shown: dict[tuple[str, str], tuple[str, ...] | None] = {}
+        for connection in list(self.by_user.get(owner_id, ())):
+            if (key := (connection.token, connection.team_id)) not in shown:
+                shown[key] = await self._texts(*key, items)
+            connection.deliver(items, shown[key])
+
+    async def _texts(self, token: str, team_id: str, items: Sequence[Item]) -> tuple[str, ...] | None:
+        """Return the frames that a token may get; None leaves large ones, and a refusal, to the connection."""
+        try:
+            who = await identify(self._control, token, team_id)
+        except NannyError:
+            return None
+        texts = tuple(text for item in items for text in item.texts_for(who))
+        return texts if sum(map(len, texts)) <= AT_ONCE else None
 
     async def _sweep_forever(self) -> None:
         while True:

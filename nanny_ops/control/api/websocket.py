@@ -82,6 +82,7 @@ async def serve_directly(control: State, scope: Scope, receive: Receive, send: S
     headers = [(b"x-api-version", API_VERSION.encode())]
     await send({"type": "websocket.accept", "subprotocol": _subprotocol(scope) or None, "headers": headers})
     connection = Connection(control, send, "", "", hub.totals)
+    connection.send_at_once = scope.get("extensions", {}).get(frames.SEND_AT_ONCE, {}).get("send")
     inbox = Inbox(connection)
     try:
         await connection.guard(_open(hub, inbox, HTTPConnection(scope)))
