@@ -1,6 +1,7 @@
 """The assistant's tools over 1,000 guests on 20 nodes, each with 40 known packages and a week of usage."""
 
 import argparse
+import gc
 import random
 import statistics
 import sys
@@ -166,6 +167,9 @@ def main() -> int:
             if not any(word in name for word in UNRELATED)
         }
         works["triage"] = lambda tx: triage.understand(FleetView(tx, PERSON, settings, at), RunState(question=QUESTION))
+        gc.collect()  # the collector's settings of ``nanny-ops serve``
+        gc.freeze()
+        gc.set_threshold(20_000)
         figures = [
             figure
             for name, work in works.items()
