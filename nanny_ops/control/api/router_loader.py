@@ -1,7 +1,7 @@
 """Import each router at the first request for its section, such as ``/api/patches`` or ``/health``.
 
 Building all routes takes seconds and tens of MiB, and most installations use only some of them. Routes are added as
-they are, since ``include_router`` would build each a second time; so the app's defaults and overrides do not reach them.
+they are, since ``include_router`` would build each a second time. The app's defaults and overrides do not apply.
 """
 
 import re
