@@ -164,7 +164,9 @@ def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[
     )
     for agent in by_id.values():
         yield _host(agent, homes.get(agent.id, agent.hostname), known)
-    guests = _narrow(store.guest_summaries(tx, teams, gone=True), requested[0] if requested else Select())
+    first = requested[0] if requested else Select()
+    vmids = [] if first.ranges else first.vmids
+    guests = _narrow(store.guest_summaries(tx, teams, gone=True, vmids=vmids, tags=first.tags), first)
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
         agent_ = reporters.get((guest.scope, guest.node))
         if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node
@@ -174,12 +176,7 @@ def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[
 
 def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
     """Drop guests that cannot match: building a candidate of each takes most of the time of a small selection."""
-    exact: dict[str, Iterable[object]] = {
-        "vmid": [] if wanted.ranges else wanted.vmids,
-        "node": wanted.nodes,
-        "pool": wanted.pools,
-    }
-    for name, values in exact.items():
+    for name, values in {"node": wanted.nodes, "pool": wanted.pools}.items():
         if allowed := set(values):
             guests = [guest for guest in guests if getattr(guest, name) in allowed]
     if wanted.tags:

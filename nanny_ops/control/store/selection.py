@@ -4,7 +4,7 @@ from collections.abc import Collection
 from itertools import starmap
 from typing import NamedTuple
 
-from sqlalchemy import select, true
+from sqlalchemy import or_, select, true
 
 from nanny_ops.control.store import upkeep as packages
 from nanny_ops.control.store.database import Tx
@@ -16,6 +16,8 @@ from nanny_ops.control.store.upkeep import Pending
 
 #: The values of a target that is up to date.
 NONE = Pending(0, 0, 0)
+#: Tags that the database looks for itself; SQLite ignores the case of ASCII only.
+FEW_TAGS = 8
 
 
 class GuestSummary(NamedTuple):
@@ -54,10 +56,19 @@ def node_addresses(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]
     return {(row.scope, row.name): row.ip for row in tx.connection.execute(columns)}
 
 
-def guest_summaries(tx: Tx, teams: Collection[str], *, gone: bool = False) -> list[GuestSummary]:
-    """Return the teams' guests by VMID; with ``gone`` also those that no longer exist."""
+def guest_summaries(
+    tx: Tx, teams: Collection[str], *, gone: bool = False, vmids: Collection[int] = (), tags: Collection[str] = ()
+) -> list[GuestSummary]:
+    """Return the teams' guests by VMID; with ``gone`` also those that no longer exist.
+
+    ``vmids`` and ``tags`` only save work: guests that have none of them may be left out.
+    """
     columns = [guests.c[name] for name in GuestSummary._fields]
     chosen = guests.c.team_id.in_(teams) & (true() if gone else guests.c.gone_at.is_(None))
+    if vmids:
+        chosen &= guests.c.vmid.in_(vmids)
+    if 0 < len(tags) <= FEW_TAGS and all(tag.isascii() and tag.isprintable() for tag in tags):
+        chosen &= or_(*(guests.c.tags.icontains(tag, autoescape=True) for tag in tags))
     rows = tx.connection.execute(select(*columns).where(chosen).order_by(guests.c.vmid, guests.c.id))
     return list(map(GuestSummary._make, rows.all()))
 

@@ -43,6 +43,8 @@ def choose(site: Database, wanted: Select, unwanted: Select | None = None, **mor
         (Select(names=["WEB*"]), {"lxc:100", "lxc:101"}),
         (Select(tags=["web"]), {"lxc:100", "lxc:101"}),
         (Select(tags=["web"], nodes=["pve2"]), {"lxc:101"}),
+        (Select(tags=["WEB", "100%_"]), {"lxc:100", "lxc:101"}),
+        (Select(tags=["web", "grün"]), {"lxc:100", "lxc:101"}),
         (Select(pools=["shop"]), {"lxc:101"}),
         (Select(clusters=["lab"]), RUNNING),
         (Select(clusters=["other"]), set()),
