@@ -82,6 +82,7 @@ KINDS: dict[str, str] = {
     "rollout.ring_passed": "a ring has met its criteria",
     "rollout.ring_skipped": "a user skipped a ring",
     "rollout.waiting": "a rollout has run out of window and waits for the next one",
+    "rollout.blocked": "a rollout has targets left and no further window",
     "rollout.continued": "a rollout that waited works again",
     "rollout.overrun": "orders still run at the end of the window; their targets",
     "rollout.paused": "a rollout was paused",

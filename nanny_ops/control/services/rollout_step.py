@@ -21,6 +21,7 @@ from nanny_ops.protocol.operation import Outcome, Status
 ACTIVE = frozenset({"waiting", "running", "baking"})
 #: When a step is repeated for changes that wake no rollout: of other orders and of the fleet, and of a window.
 RECHECK, RECHECK_WINDOW = timedelta(seconds=30), timedelta(minutes=5)
+NO_WINDOW = "No further window is planned; change the window or the schedule, or abort."
 
 
 def advance(run: Run) -> datetime | None:
@@ -134,8 +135,13 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
     if following is not None:
         run.enter("waiting", f"Waiting for the next window, at {following.start:%Y-%m-%d %H:%M} UTC.", "waiting")
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
-    if run.progress.until is None:
-        run.enter("waiting", "No further window is planned; change the window or the schedule, or abort.", "waiting")
+    if rollout_window.is_paused(run.tx, run.progress, run.now):
+        run.enter("waiting", "Its schedule is paused.", "waiting")
+    elif run.progress.until is None:
+        told = run.order.reason == NO_WINDOW
+        run.enter("waiting", NO_WINDOW, "waiting")
+        if not told:
+            run.emit("blocked")
     elif not busy:
         run.progress.until = None
         run.enter("paused", "No further target is expected to end in time; resume to go on without a limit.", "paused")

@@ -5,6 +5,7 @@ from datetime import datetime
 
 from nanny_ops.control.services import schedule_span, window
 from nanny_ops.control.services.occurrence import Span
+from nanny_ops.control.store import schedule as schedules
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import NEVER
 from nanny_ops.control.store.rollout import Progress
@@ -19,6 +20,12 @@ def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | 
         return window.current_and_next(tx, progress.window_id, now)
     end = from_micros(progress.until or NEVER)
     return Span(now, end) if now < end else None, None
+
+
+def is_paused(tx: Tx, progress: Progress, now: datetime) -> bool:
+    """Return whether a rollout belongs to a schedule that is paused."""
+    schedule = schedules.get(tx, progress.schedule_id) if progress.schedule_id else None
+    return schedule is not None and schedule_span.is_paused(schedule, now)
 
 
 def upcoming(tx: Tx, progress: Progress, now: datetime, most: int) -> Iterator[Span]:

@@ -67,6 +67,17 @@ def test_a_single_start(night: ScheduledFleet) -> None:
     assert (night.states(), night.show().state) == (["closed"], "finished")
 
 
+@pytest.mark.parametrize(("paused", "told"), [(False, 1), (True, 0)])
+def test_targets_without_a_further_window_are_told_once(night: ScheduledFleet, paused: bool, told: int) -> None:
+    night.change_window(at="2026-01-31T03:00", duration_seconds=650)
+    night.add(rings=[{"concurrency": 1}])
+    night.run(HOUR + 10)
+    if paused:
+        night.call(schedule.pause, "web", "")
+    night.run()
+    assert (night.begun(), night.events().count("blocked")) == (["web1"], told)
+
+
 def test_a_moved_window_keeps_its_run(night: ScheduledFleet) -> None:
     night.add()
     night.run()
