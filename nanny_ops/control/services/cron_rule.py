@@ -22,8 +22,9 @@ FIELDS = {
     "hour": "0-23, and a range across midnight as 22-23,0-2",
     "day of the month": "1-31, or L for the last",
     "month": "1-12 or jan-dec",
-    "day of the week": "0-7 or mon-sun, or sat#2 for the second Saturday",
+    "day of the week": "0-7 or mon-sun, a range across Sunday as fri-sun,mon, or sat#2 for the second Saturday",
 }
+WEEKS = ("1-7", "8-14", "15-21", "22-28")
 _FULL_NAME = re.compile(
     r"(?:mon|tues|wednes|thurs|fri|satur|sun)day|january|february|march|april|june|july|august|(?:septem|octo|novem|decem)ber"
 )
@@ -62,7 +63,15 @@ class CronRule:
                 return f"{self._fields[index]!r} is not a valid {name}; write {allowed}."
         if not _fires(self._fields):
             return f"{self._line!r} never fires; name a day that the month has, or L for its last day."
-        return ""
+        return self._find_nth_weekday()
+
+    def _find_nth_weekday(self) -> str:
+        """Refuse the common attempt at "the second Saturday", which opens on about ten days of a month."""
+        minute, hour, days, month, weekday = self._fields
+        if days not in WEEKS or not weekday.isalnum():
+            return ""
+        meant = f"{minute} {hour} * {month} {weekday}#{WEEKS.index(days) + 1}"
+        return f"{self._line!r} opens on each of these days and also on each such weekday; write '{meant}'."
 
     def _suggest(self) -> str:
         for fields, what in ((self._fields[1:6], "seconds"), (self._fields[:5], "a year or command")):

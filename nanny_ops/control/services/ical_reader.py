@@ -45,6 +45,7 @@ def expand(content: str, summary: str, zone: ZoneInfo, since: datetime, until: d
 
 def _parse(content: str) -> list[Any]:
     text = re.sub(r"\n[ \t]", "", plain(content).strip())
+    text = "\n".join(line.rstrip() for line in text.split("\n"))
     # Exchange writes "BYDAY=MO, TU", and some exports have an EXDATE without a date.
     text = re.sub(r"(?m)^RRULE:.*", lambda rule: rule[0].replace(" ", ""), text)
     text = re.sub(r"(?m)^EXDATE[^:\n]*:\n", "", text)

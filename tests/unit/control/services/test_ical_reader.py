@@ -65,6 +65,11 @@ def test_spaces_in_a_rule_and_an_empty_exdate() -> None:
     assert times(calendar(event)) == ["02-02 02:00-03:00", "02-04 02:00-03:00"]
 
 
+def test_blanks_at_the_ends_of_lines() -> None:
+    content = calendar("DTSTART;TZID=Plant:20260202T020000|DURATION:PT1H", head=vtimezone("Plant"))
+    assert times(content.replace("\r\n", " \t\r\n")) == ["02-02 01:00-02:00"]
+
+
 def test_whole_days_and_floating_times_are_in_the_zone_of_the_window() -> None:
     content = calendar("DTSTART;VALUE=DATE:20260202", "UID:2|DTSTART:20260205T100000|DTEND:20260205T110000")
     assert times(content) == ["02-01 15:00-15:00", "02-05 01:00-02:00"]
