@@ -54,7 +54,7 @@ def install(app: FastAPI) -> None:
 
 def _with_short_ids(document: dict[str, Any], routes: Iterable[BaseRoute]) -> dict[str, Any]:
     """Name each operation after its function, list_guests; FastAPI appends path and method to ids and titles."""
-    names = {route.unique_id: route.name for route in routes if isinstance(route, APIRoute)}
+    names = {route.unique_id: route.operation_id or route.name for route in routes if isinstance(route, APIRoute)}
     names |= {old.title().replace("_", " "): new.title().replace("_", " ") for old, new in names.items()}
     text = re.sub(
         r'(operationId": "|Body_|"Response )([^"]+)',
