@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
+from tests.memory_disk import in_memory
 from tests.spec.plugin import pytest_collection_modifyitems, pytest_configure, pytest_runtest_makereport
 
 __all__ = ["pytest_collection_modifyitems", "pytest_configure", "pytest_runtest_makereport"]
@@ -50,7 +51,7 @@ def postgres_url() -> Iterator[str]:
         why = "no PostgreSQL server under /usr/lib/postgresql; ./run setup installs one"
         pytest.fail(why) if os.environ.get("CI") == "true" else pytest.skip(why)
     # Not pytest's own temporary directory: the server's user must be able to walk into it.
-    home = Path(tempfile.mkdtemp(prefix="nanny-pg-"))
+    home = Path(tempfile.mkdtemp(prefix="nanny-pg-", dir=in_memory()))
     try:
         with _postgres(programs, home) as user:
             yield f"postgresql+psycopg://{user}@/nanny?host={home}"
@@ -75,7 +76,7 @@ def _postgres(programs: Path, home: Path) -> Iterator[str]:
     data = home / "data"
     initdb = [programs / "initdb", "-D", data, "-U", user, "-A", "trust", "-E", "UTF8", "--locale=C", "-N"]
     subprocess.run([*become, *initdb], check=True, stdout=subprocess.DEVNULL, timeout=120)
-    fast = ["fsync=off", "synchronous_commit=off", "full_page_writes=off", "shared_buffers=32MB"]
+    fast = ["fsync=off", "synchronous_commit=off", "full_page_writes=off", "shared_buffers=32MB", "max_wal_size=96MB"]
     quiet = ["listen_addresses=", f"unix_socket_directories={home}", "log_min_messages=fatal"]
     options = [word for setting in fast + quiet for word in ("-c", setting)]
     with (home / "log").open("wb") as log:

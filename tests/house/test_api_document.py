@@ -1,7 +1,6 @@
 """The OpenAPI document is fit to write a client against: readable names, and an answer with a type for every route."""
 
 import re
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,8 +8,7 @@ from fastapi.routing import APIRoute
 
 from nanny_ops.cli.short_id import LISTS
 from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.app import create_app
-from nanny_ops.control.settings import Settings
+from tests.house import api_reference
 from tests.routers import ROUTERS
 
 VERBS = re.compile(
@@ -22,12 +20,9 @@ VERBS = re.compile(
 
 
 @pytest.fixture(scope="module")
-def document(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+def document() -> dict[str, Any]:
     """What ``/openapi.json`` answers."""
-    data: Path = tmp_path_factory.mktemp("data")
-    app = create_app(Settings(data_dir=data))
-    app.state.control.database.close()
-    return app.openapi()
+    return api_reference.document()
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ import ast
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -57,6 +57,7 @@ def _public(parent: ast.AST, prefix: str) -> Iterator[tuple[str, Definition]]:
                 yield from _public(node, name)
 
 
+@cache
 def modules() -> list[Module]:
     """Return every module of the package but alembic's revisions, which are generated and named by number."""
     return [

@@ -39,8 +39,8 @@ from tests.fakes.life import never
 from tests.fakes.virtual_time import VirtualLoop, play
 from tests.integration.faults.cluster import CLONE, NAMES, Member, Site, enrol
 from tests.integration.faults.schedules import after
-from tests.integration.faults.test_schedules import MEMORY
 from tests.integration.faults.wire import Trouble
+from tests.memory_disk import in_memory
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
 #: Seconds after which what has not ended is stuck: the longest run that is ordered here, and the grace for a report.
@@ -281,7 +281,7 @@ def _told(tx: Tx) -> dict[str, list[str]]:
 @pytest.fixture(scope="module")
 def template() -> Iterator[Path]:
     """An enrolled installation at rest."""
-    place = str(MEMORY) if os.access(MEMORY, os.W_OK) else None
+    place = in_memory()
     with tempfile.TemporaryDirectory(prefix="nanny-model-", dir=place) as home:
         OperationMachine.template = Path(home) / "cast"
         OperationMachine.people = play(lambda: enrol(OperationMachine.template))

@@ -49,8 +49,8 @@ from tests.integration.faults.post import Post
 from tests.integration.faults.procedure_machine import ProcedureMachine
 from tests.integration.faults.scene import Cast, Scene, enrol
 from tests.integration.faults.schedules import after
-from tests.integration.faults.test_schedules import MEMORY
 from tests.integration.faults.wire import FAIR, Network, Trouble
+from tests.memory_disk import in_memory
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
 #: Orders of one play, what all plays together come to, and into how many tests they are split, for as many cores.
@@ -407,7 +407,7 @@ class ProcedureModel(RuleBasedStateMachine):
 @pytest.fixture(scope="module")
 def cast() -> Iterator[Cast]:
     """An enrolled installation at rest."""
-    place = str(MEMORY) if os.access(MEMORY, os.W_OK) else None
+    place = in_memory()
     with tempfile.TemporaryDirectory(prefix="nanny-procedure-", dir=place) as home:
         yield play(lambda: enrol(Path(home) / "cast"))
 

@@ -6,7 +6,6 @@ seed, and comes out the same every time:
     .venv/bin/pytest 'tests/integration/faults/test_schedules.py::test_it_runs_once[answers_lost-17]'
 """
 
-import os
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -18,16 +17,9 @@ import structlog
 from tests.fakes.virtual_time import play
 from tests.integration.faults.scene import Cast, enrol, perform
 from tests.integration.faults.schedules import SCHEDULES, Schedule
+from tests.memory_disk import in_memory
 
 SEEDS = range(50)
-#: Each play waits for the disk a hundred times: in memory it need not, where there are as many bytes of it.
-MEMORY, ROOM = Path("/dev/shm"), 1 << 30
-
-
-def in_memory() -> str | None:
-    """Return a directory in memory, None where there is none that is large enough."""
-    roomy = os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > ROOM
-    return str(MEMORY) if roomy else None
 
 
 @pytest.fixture(scope="module")

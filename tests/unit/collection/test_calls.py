@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS, Call
 
-from nanny_ops.control.app import create_app
-from nanny_ops.control.settings import Settings
+from tests.house import api_reference
 from tests.house.tree import ROOT
 
 PLUGINS = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "ops" / "plugins"
@@ -25,12 +24,9 @@ TEXT = {"patch stdout", "patch stderr"}
 
 
 @pytest.fixture(scope="module")
-def document(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+def document() -> dict[str, Any]:
     """The control plane's description of itself."""
-    app = create_app(Settings(data_dir=tmp_path_factory.mktemp("data")))
-    described = app.openapi()
-    app.state.control.database.close()
-    return described
+    return api_reference.document()
 
 
 def resolved(document: dict[str, Any], schema: dict[str, Any]) -> dict[str, Any]:

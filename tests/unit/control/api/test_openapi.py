@@ -1,15 +1,10 @@
 """The OpenAPI document tells how every refusal looks."""
 
-from pathlib import Path
-
-from nanny_ops.control.app import create_app
-from nanny_ops.control.settings import Settings
+from tests.house import api_reference
 
 
-def test_the_document_names_security_and_refusals(tmp_path: Path) -> None:
-    app = create_app(Settings(data_dir=tmp_path))
-    document = app.openapi()
-    app.state.control.database.close()
+def test_the_document_names_security_and_refusals() -> None:
+    document = api_reference.document()
     ack = document["paths"]["/api/operations/{operation_id}/ack"]["post"]
     assert ack["security"] == [{"bearer": []}]
     assert {"200", "400", "401", "403", "404", "413", "429", "503"} <= ack["responses"].keys()
