@@ -6,14 +6,14 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, fields, replace
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from msgspec import convert, to_builtins
 from pydantic import Field
 
-from nanny_ops.control.assistant import start_time
+from nanny_ops.control.assistant import free_time, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
@@ -32,6 +32,8 @@ from nanny_ops.protocol.window import WindowRequest
 
 #: Names of targets and packages in the text of an action; its arguments have all.
 PREVIEWED = 20
+#: The least time that a plan must have before a schedule takes its targets.
+SHORTEST = timedelta(minutes=15)
 
 
 class Patch(Filter):
@@ -54,6 +56,8 @@ class _Proposal:
     #: Targets whose package manager cannot upgrade single packages.
     only_whole: set[Target] = field(default_factory=set)
     start: datetime | None = None
+    #: The time from ``start`` in which patches may begin.
+    length: timedelta = start_time.DURATION
     when: str = "now"
 
 
@@ -85,9 +89,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     if args.window:
         proposal.when = f"in the window {window.visible(view.tx, view.person, args.window).name}"
     elif args.when.lower() != "now":
-        proposal.start = start = start_time.parse(args.when, view.now, _zone(view, list(pending)))
-        end = (start.astimezone(UTC) + start_time.DURATION).astimezone(start.tzinfo)
-        proposal.when = f"from {start:%a %Y-%m-%d %H:%M} to {end:%H:%M} {start.tzinfo}"
+        proposal.start = start_time.parse(args.when, view.now, _zone(view, list(pending)))
     for target, packages in pending.items():
         scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
         if not (target.is_up and target.agent):
@@ -98,12 +100,25 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
         elif wanted:
             due.append(target)
     if proposal.start:
+        _set_period(view, proposal, proposal.start, due)
         systems = {target: system_of(view, target).replace(" ", ":") for target in due}
         proposal.only_whole = {target for target in due if script_for([systems[target]])[0] in preview.WHOLE}
     for targets in _groups(due):
         only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
         _add_plan(view, proposal, _request(targets, only, args), targets)
     return proposal
+
+
+def _set_period(view: FleetView, proposal: _Proposal, start: datetime, due: list[Target]) -> None:
+    """End a plan's time before a schedule takes its targets. Raises Conflict if that leaves none."""
+    first, zone = start.astimezone(UTC), start.tzinfo
+    taken = free_time.first_taken(view, due, first, first + proposal.length) if start > view.now else None
+    if taken and taken.start < first + SHORTEST:
+        period = f"from {taken.start.astimezone(zone):%a %H:%M} to {taken.end.astimezone(zone):%a %H:%M} {zone}"
+        raise Conflict(f"The schedule '{taken.schedule}' patches {taken.target} {period}. Name another time.")
+    proposal.length = taken.start - first if taken else proposal.length
+    proposal.when = f"from {start:%a %Y-%m-%d %H:%M} to {(first + proposal.length).astimezone(zone):%H:%M} {zone}"
+    proposal.when += f" (before the schedule '{taken.schedule}')" if taken else ""
 
 
 def _request(targets: Sequence[Target], only: list[str], args: Patch) -> RolloutRequest:
@@ -210,7 +225,7 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
     if None not in rates:
         figures["cost"] = round(sum(filter(None, rates)) * figures["minutes"] / 60, 4)
         summary += f" At catalog prices that time costs {figures['cost']:g} {prices.currency}."
-    if proposal.start and figures["minutes"] * 60 > start_time.DURATION.total_seconds():
+    if proposal.start and figures["minutes"] * 60 > proposal.length.total_seconds():
         summary += " That does not fit into this time; select fewer targets, or name a maintenance window."
     rows = [
         {
@@ -253,6 +268,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         team_id=request.team_id,
         tool="patch_targets",
         arguments={"request": to_builtins(request), "start": proposal.start and proposal.start.isoformat()}
+        | {"seconds": int(proposal.length.total_seconds())}
         | ({"packages": _names(plan)} if proposal.start and not proposal.only_whole & set(targets) else {}),
     )
 
@@ -293,7 +309,8 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     name = f"assistant-{hashlib.sha256(key.encode()).hexdigest()[:10]}"
     request = replace(convert(action.arguments["request"], RolloutRequest), name=name)
     start = datetime.fromisoformat(action.arguments["start"]) if action.arguments["start"] else None
-    if start and start + start_time.DURATION <= view.now:
+    length = timedelta(seconds=action.arguments.get("seconds", start_time.DURATION.total_seconds()))
+    if start and start + length <= view.now:
         raise Conflict("The time of this plan has passed; ask again for a new one.")
     try:
         prepared = rollout.prepare(view.tx, view.person, request, view.now)
@@ -302,11 +319,11 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     if start and start > view.now:
         # A schedule plans again at its start, and would install whatever is pending by then.
         only = action.arguments.get("packages") or request.policy.only
-        made = _schedule(view, replace(request, policy=replace(request.policy, only=only)), start)
+        made = _schedule(view, replace(request, policy=replace(request.policy, only=only)), start, length)
         message = f"Scheduled for {start:%a %Y-%m-%d %H:%M %Z}. See 'nanny-ops schedule show {name}'."
     else:
         if start:
-            until = (start + start_time.DURATION).isoformat()
+            until = (start + length).isoformat()
             prepared = rollout.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
             # The end is part of the hash, and only a rollout with a hash is limited to the packages of its plan.
             prepared.order.request["plan_hash"] = prepared.plan.digest()
@@ -315,13 +332,13 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[made])
 
 
-def _schedule(view: FleetView, request: RolloutRequest, start: datetime) -> str:
+def _schedule(view: FleetView, request: RolloutRequest, start: datetime, length: timedelta) -> str:
     common: dict[str, Any] = {
         "name": request.name,
         "team_id": request.team_id,
         "description": "Approved in a conversation.",
     }
-    once = WindowRequest(at=start.isoformat(), duration_seconds=int(start_time.DURATION.total_seconds()), **common)
+    once = WindowRequest(at=start.isoformat(), duration_seconds=int(length.total_seconds()), **common)
     opening = window.create(view.tx, view.person, once, view.now)
     terms = {term.name: getattr(request, term.name) for term in fields(RolloutTerms)}
     return schedule.create(view.tx, view.person, ScheduleRequest(window=opening.id, **terms, **common), view.now).id

@@ -1,0 +1,36 @@
+"""Find the schedule that ends the time of a plan: no target may be in two schedules whose windows are open."""
+
+from collections.abc import Collection
+from datetime import datetime
+from typing import NamedTuple
+
+from nanny_ops.control.assistant.fleet_view import FleetView, Target
+from nanny_ops.control.services import occurrence, schedule_conflict, selection
+from nanny_ops.control.store import schedule as schedules
+
+
+class Taken(NamedTuple):
+    """An occurrence of a schedule, and one target that it shares with a plan."""
+
+    start: datetime
+    end: datetime
+    schedule: str
+    target: str
+
+
+def first_taken(view: FleetView, targets: Collection[Target], start: datetime, end: datetime) -> Taken | None:
+    """Return the earliest occurrence that overlaps a period, of a schedule that has one of the targets."""
+    found = []
+    names = {(target.order_target, target.node, target.name) for target in targets}
+    for team_id in {target.team_id for target in targets}:
+        spans = [
+            (schedule, span)
+            for schedule in schedules.having(view.tx, team_id=team_id)
+            if (span := next(occurrence.load(view.tx, schedule.window_id).upcoming(start), None)) and span.start < end
+        ]
+        fleet = selection.everything(view.tx, team_id) if spans else []
+        mine = schedule_conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
+        for schedule, span in spans:
+            if shared := next(mine.of(schedule.request), None):
+                found.append(Taken(span.start, span.end, schedule.name, shared.name))
+    return min(found, default=None)
