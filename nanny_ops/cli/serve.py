@@ -83,6 +83,8 @@ def allow_open_files() -> None:
 
 def refuse_open_bind(settings: Settings) -> None:
     """Raise SettingsError for an address others can reach when nothing encrypts what they send."""
+    if settings.anonymous_chat and (settings.behind_proxy or not is_loopback(settings.host)):
+        raise SettingsError("anonymous_chat needs a control plane on loopback without a proxy; turn it off.")
     if settings.tls_cert or settings.behind_proxy or is_loopback(settings.host):
         return
     raise SettingsError(

@@ -109,6 +109,9 @@ class Settings(BaseModel):
     environment: Literal["production", "development"] = Field(
         "production", description="With development, local clients can sign in without a password."
     )
+    anonymous_chat: bool = Field(
+        False, description="Let local clients use the chat API without a token, as a viewer; only on loopback."
+    )
     authorized_javascript_origins: Annotated[str, AfterValidator(_check_origins)] = Field(
         "", description="Origins of other sites whose pages may call the API, separated by commas."
     )

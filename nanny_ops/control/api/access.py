@@ -8,9 +8,11 @@ from nanny_ops.control.api import browser
 from nanny_ops.control.api.address import VERSION_PREFIX
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.state import peer_of, person, reader, state_of
+from nanny_ops.control.services import identity
 from nanny_ops.control.services import ticket as tickets
 from nanny_ops.control.services.limit import EXECUTION, per_minute
 from nanny_ops.control.services.principal import Person
+from nanny_ops.control.settings import is_loopback
 from nanny_ops.errors import TokenInvalid
 
 STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
@@ -66,6 +68,20 @@ async def _redeem(request: Request, ticket: str, cookie: str) -> str:
     return token
 
 
+async def _anonymous(request: Request) -> None:
+    """Sign in a local client without credentials, unless it is a page of a site that is not authorized."""
+    control = state_of(request)
+    if not (control.settings.anonymous_chat and is_loopback(control.settings.host) and browser.is_local(request)):
+        return
+    has_cookie = STREAM_COOKIE in request.cookies or browser.session_token(request)
+    if has_cookie or "authorization" in request.headers or "ticket" in request.query_params:
+        return
+    if request.headers.get("origin") not in control.settings.origins:
+        browser.check_origin(request)
+    user = await control.database.write(lambda tx: identity.anonymous(tx, control.clock()))
+    request.state.token = control.sessions.keyring.access_token(user.id, "user", control.clock())
+
+
 async def _invalid_is_400(request: Request) -> None:
     request.state.invalid_status = 400
 
@@ -78,5 +94,7 @@ AsAsker = Annotated[Person, Depends(_asker)]
 AsListener = Annotated[Person, Depends(_listener)]
 #: For ``dependencies``: the general limit by address, on a route without sign-in.
 LIMITED_BY_ADDRESS = Depends(_anybody)
+#: For ``dependencies``: a request without credentials is that of a viewer, if ``anonymous_chat`` allows it.
+MAYBE_ANONYMOUS = Depends(_anonymous)
 #: For ``dependencies``: VALIDATION_ERROR has status 400 instead of 422.
 INVALID_IS_400 = Depends(_invalid_is_400)

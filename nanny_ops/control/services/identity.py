@@ -14,6 +14,8 @@ from nanny_ops.errors import Forbidden
 
 #: Stored instead of a hash; no password matches it.
 NO_HASH = "!"
+#: The account of clients without a token, if ``anonymous_chat`` is on.
+ANONYMOUS = "anonymous@localhost"
 Refusal = Literal["unverified_email", "no_account"]
 
 
@@ -49,6 +51,11 @@ def sign_in_developer(tx: Tx, email: str, now: datetime) -> users.User:
         raise Forbidden("This account is disabled.")
     audit.note(tx, "login", user.id, now, email=user.email, method="development")
     return user
+
+
+def anonymous(tx: Tx, now: datetime) -> users.User:
+    """Return the account of local clients without a token, created as a viewer if there is none."""
+    return users.by_email(tx, ANONYMOUS) or people.add(tx, ANONYMOUS, "viewer", NO_HASH, now)
 
 
 def _link(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> users.User | Refusal:

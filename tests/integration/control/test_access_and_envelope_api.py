@@ -7,7 +7,9 @@ import httpx
 import pytest
 from sqlalchemy.exc import OperationalError, ProgrammingError
 
+from nanny_ops.cli.serve import refuse_open_bind
 from nanny_ops.control.services import thread
+from nanny_ops.errors import SettingsError
 from tests.integration.control.conftest import PASSWORD, email
 from tests.served_app import (
     FRONTEND,
@@ -198,3 +200,23 @@ def test_faults_have_their_codes_and_reveal_nothing(
     answer = plane.http.get("/api/threads/any", headers=plane.account().headers | {"Connection": "close"})
     assert (refusal(answer), answer.headers["x-api-version"]) == (expected, "2.0.0")
     assert "hidden" not in answer.text
+
+
+def test_anonymous_chat_opens_only_the_chat_api_and_only_locally(plane: ServedApp) -> None:
+    def post(path: str = "/api/messages", **headers: str) -> int:
+        return plane.http.post(path, json={"content": "Hello", "message": "Hello"}, headers=headers).status_code
+
+    assert post() == 401
+    plane.configure(anonymous_chat=True)
+    assert (post(), post(Origin=FRONTEND), open_stream(plane, "/api/events/default").status_code) == (200, 200, 200)
+    assert plane.http.get("/api/sessions/default").json()["messages"][0]["content"] == "Hello"
+    [user] = plane.http.get("/api/users?email=anonymous@localhost", headers=plane.account("admin").headers).json()[
+        "items"
+    ]
+    assert list(user["roles"].values()) == ["viewer"]
+    assert (post("/api/agent/message"), post(Authorization="Bearer x"), post(Origin="null")) == (401, 401, 403)
+    assert post(Host="example.org") == post(Forwarded="for=192.0.2.1") == 401
+    plane.configure(behind_proxy=True)
+    assert post() == 401
+    with pytest.raises(SettingsError, match="anonymous_chat"):
+        refuse_open_bind(plane.control.settings)

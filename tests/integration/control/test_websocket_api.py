@@ -5,6 +5,7 @@ import json
 import re
 import threading
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -22,6 +23,7 @@ from tests.served_app import (
     plane,
     receive,
     send,
+    serve_app,
     shared_app,
     until,
 )
@@ -44,6 +46,17 @@ CLIENT = """(url) => new Promise((resolve) => {
     if (type === "agent_completed") { lines.push(`done ${payload.result.optimization_summary}`); socket.close(1000); }
     if (type === "error") resolve([payload.error]);
   };
+})"""
+#: The same for the chat API: it subscribes, sends, and knows nothing of tokens.
+CHAT_CLIENT = """(url) => new Promise((resolve) => {
+  const types = [], source = new EventSource(`${url}/api/events/page`);
+  source.onerror = () => resolve(["refused"]);
+  source.onmessage = ({data}) => {
+    types.push(JSON.parse(data).event_type);
+    if (types.at(-1) === "message") resolve(types);
+  };
+  const body = JSON.stringify({content: "Do we have quorum?", chat_id: "page"});
+  fetch(`${url}/api/messages`, {method: "POST", headers: {"Content-Type": "application/json"}, body}).catch(() => {});
 })"""
 
 
@@ -240,6 +253,18 @@ def test_a_script_in_chromium(plane: ServedApp, tab: Page) -> None:
     assert re.fullmatch(r"conn_\d+\nTriageSubAgent: .*\ntool \w+.*\ndone .+\nclosed 1000", log, re.DOTALL)
     assert "undefined" not in log
     assert tab.evaluate(CLIENT, url + "null") == ["closed 4000"]
+
+
+@pytest.mark.rows("N-04", "N-11")
+def test_a_page_of_an_authorized_origin_chats_without_a_token(plane: ServedApp, tab: Page, tmp_path: Path) -> None:
+    with serve_app(
+        tmp_path / "data", NANNY_ANONYMOUS_CHAT="true", NANNY_AUTHORIZED_JAVASCRIPT_ORIGINS=plane.url
+    ) as api:
+        tab.goto(f"{plane.url}/health")
+        types = tab.evaluate(CHAT_CLIENT, api.url)
+        tab.goto(f"{plane.url.replace('127.0.0.1', 'localhost')}/health")
+        assert tab.evaluate(CHAT_CLIENT, api.url) == ["refused"]
+    assert [kind for kind in types if kind != "thinking"] == ["connected", "tool_call", "tool_result", "message"]
 
 
 def test_an_archived_thread_is_not_the_default(plane: ServedApp) -> None:

@@ -214,6 +214,9 @@ argument_specs:
           environment:
             description: "With development, local clients can sign in without a password."
             type: str
+          anonymous_chat:
+            description: "Let local clients use the chat API without a token, as a viewer; only on loopback."
+            type: bool
           authorized_javascript_origins:
             description: "Origins of other sites whose pages may call the API, separated by commas."
             type: str
