@@ -131,6 +131,7 @@ def _play(home: Path, *, once: bool, port: int) -> None:
         _say(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
         if not once:
             _say("Checking the other containers for updates, for the console")
+            demo_tour.prepare_question(stage.http, lab)
             _stay(stage, vmid, demo.children, demo_tour.prepare(stage.http, lab))
 
 
@@ -301,6 +302,7 @@ The demo stays up until Ctrl-C. Try in another terminal:
   nanny-ops patch list
   nanny-ops patch run --guest {vmid} --dry-run --watch
   nanny-ops investigate {vmid} "Why is this container slow?" --watch
+  nanny-ops ask "{demo_tour.QUESTION}"
   curl -s {stage.url}/openapi.json
 
 Or open the console in a browser:

@@ -7,6 +7,7 @@ import httpx
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.simulated import Package, SimulatedGuest
 from nanny_ops.machine.run import run
 
 #: Seconds for a batch to end.
@@ -19,6 +20,20 @@ TERMS = {
     "rings": [{"percent": 25, "bake_seconds": 120}],
     "approvers": 1,
 }
+#: A question for the assistant, the updates that it is about, and the prices of its answer.
+QUESTION = "Which guests are exposed to the new OpenSSL hole, what would it cost to patch them tonight, and do it"
+OPENSSL = [Package(name, "3.0.15-1~deb12u1", "3.0.17-1~deb12u3", security=True) for name in ("libssl3", "openssl")]
+PRICES = {"node": {"monthly_rate": 300}, "storage": {"per_gb_month": 0.05}}
+
+
+def prepare_question(http: httpx.Client, lab: Lab) -> None:
+    """Give every second simulated container an update of OpenSSL, and the fleet prices; call it before a dry run."""
+    for guest in lab.cluster.list_guests(kind="lxc"):
+        if guest.vmid % 2 == 0 and not guest.template and isinstance(found := lab.guest(guest.vmid), SimulatedGuest):
+            found.write_packages([*found.packages(), *OPENSSL])
+    for kind, price in PRICES.items():
+        option = {"name": f"any {kind}", "type": kind, "pricing": {"hourly_rate": 0, "currency": "EUR", **price}}
+        http.post("/api/supply-catalog", json=option).raise_for_status()
 
 
 def prepare(http: httpx.Client, lab: Lab) -> str:
