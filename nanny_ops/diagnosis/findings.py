@@ -1,5 +1,6 @@
 """Turn measures and verdicts into the answer that an operator reads."""
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -35,11 +36,13 @@ class Findings:
             ebpf_evidence="\n".join(printable(f"{trace.name}: {trace.summary}") for trace in traces if trace.success),
             healthy=healthy,
             unchecked=_by_reason(self.gaps + failed) + remaining,
-            partial=partial,
+            partial=partial or answer.partial,
         )
 
     def _observed(self) -> list[str]:
-        return [verdict.render(verdict.rule.title) for verdict in self.observations]
+        """Return the observations, except log messages beside a cause, which are mostly its effects."""
+        shown = [verdict for verdict in self.observations if not (self.causes and verdict.rule.probe == "log_message")]
+        return [verdict.render(verdict.rule.title) for verdict in shown]
 
     def _found(self) -> Diagnosis:
         causes = [self._with_effects(verdict) for verdict in self.causes[:MAX_CAUSES]]
@@ -59,10 +62,13 @@ class Findings:
 
     def _nothing_found(self, checked: int, partial: str) -> Diagnosis:
         skipped = len(dict(self.gaps))
-        if skipped > checked or not checked:
-            reason = printable(self.gaps[0][1]) if self.gaps else "no rule applies"
+        reasons = Counter(reason for _, reason in self.gaps).most_common(1)
+        reason = printable(reasons[0][0]) if reasons else "no rule applies"
+        if skipped > 2 * checked or not checked:
+            sentence = _sentence(f"Most checks could not run: {reason}")
             return Diagnosis(
-                root_cause=_sentence(f"Most checks could not run: {reason}"),
+                root_cause=sentence,
+                partial=sentence,
                 resolution_plan="Resolve what prevents the checks, then investigate again.",
                 confidence="Low",
             )
@@ -72,10 +78,12 @@ class Findings:
         if self.observations and not harmless:
             titles = [f"Possibly intended or unrelated: {title}" for title in self._observed()[:MAX_EXAMPLES]]
             retry += f" If the first finding is the problem:\n{_plan(self.observations[0].to_cause())}"
+        if skipped > checked:
+            titles.insert(0, f"Many checks could not run: {reason}")
         return Diagnosis(
             root_cause=" ".join(["No cause found.", *map(_sentence, titles)]),
             resolution_plan=_plan(harmless[0]) if harmless else retry,
-            confidence="Low" if partial else "Medium",
+            confidence="Low" if partial or skipped > checked else "Medium",
         )
 
     def _healthy(self) -> list[str]:

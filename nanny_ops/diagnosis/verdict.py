@@ -35,10 +35,10 @@ class Verdict:
         return [self.render(item.say) for item in self.rule.against if holds(item.when, self.values)]
 
     def beats(self, other: "Verdict") -> bool:
-        """Return whether this explains another match; two about different mounts or units are unrelated."""
+        """Return whether this explains another match; two about different mounts, units or guests are unrelated."""
         if not self.margin and other.margin:
             return False  # a guess does not hide a finding
-        keys = [key for key in ("mount", "unit") if self.values.get(key) and other.values.get(key)][:1]
+        keys = [key for key in ("mount", "unit", "guest") if self.values.get(key) and other.values.get(key)][:1]
         return other.rule.name in self.rule.beats and all(self.values[key] == other.values[key] for key in keys)
 
     def to_cause(self) -> Cause:

@@ -21,10 +21,10 @@ ext4() {
   mount -o loop,errors=remount-ro /disk.img "$1"
 }
 
-# dns ADDRESS PATTERN: a name server that drops the queries which match.
+# dns ADDRESS PATTERN [SECONDS]: a name server that drops the queries which match, and delays the others.
 dns() {
   perl_daemon "dns-$1.pl" "\$s = IO::Socket::INET->new(LocalAddr => '$1:53', Proto => 17, Type => 2) or die;
-    while (\$s->recv(\$q, 512)) { next if \$q =~ /$2/s; substr(\$q, 2, 2) = pack 'n', 0x8183; \$s->send(\$q) }"
+    while (\$s->recv(\$q, 512)) { next if \$q =~ /$2/s; select \$_, \$_, \$_, ${3:-0}; substr(\$q, 2, 2) = pack 'n', 0x8183; \$s->send(\$q) }"
 }
 
 service() {
@@ -40,6 +40,13 @@ peer() {
   ip -n peer address add 192.0.2.1/24 dev far
   ip -n peer link set far up mtu "${1:-1500}"
   ip link set eth0 up
+}
+
+# client NAME ADDRESS:PORT: a service that connects to the peer, which drops TCP.
+client() {
+  ip netns exec peer nft 'add table ip f; add chain ip f in { type filter hook input priority 0; }; add rule ip f in ip protocol tcp drop'
+  script "$1.pl" "use IO::Socket::INET; IO::Socket::INET->new('$2') while 1"
+  service "$1" "/usr/bin/perl /opt/$1.pl"
 }
 
 certificate() {

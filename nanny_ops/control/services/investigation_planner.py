@@ -47,7 +47,8 @@ class Planner:
             limit = limit or self._step_limit(transcript)
             return await self.conclude(transcript, limit) if limit else Decision(verdict)
         if self._advisor is None or transcript.operation.request.get("rules_only"):
-            return Decision(replace(verdict, partial=self._output_limit(transcript) or _nothing_ran(transcript)))
+            partial = self._output_limit(transcript) or _nothing_ran(transcript) or verdict.partial
+            return Decision(replace(verdict, partial=partial))
         if limit:
             return await self.conclude(transcript, limit)
         try:

@@ -34,10 +34,12 @@ alarm 2;
 my $socket = IO::Socket::IP->new(PeerHost => $server, PeerPort => 53, Proto => 17, Type => 2, GetAddrInfoFlags => 0)
   or fail;
 my $query = pack("n6 (C/a*)*", rand 65536, 256, 1, 0, 0, 0, split /\./, $name) . pack("x n2", $type eq "A" ? 1 : 28, 1);
-my $reply;
+sub uptime { open my $file, "<", "/proc/uptime" or return 0; 0 + <$file> }
+my ($reply, $asked) = (undef, uptime);
 syswrite($socket, $query) && sysread($socket, $reply, 4096) or fail;
 my (undef, $flags, undef, $answers) = unpack "n4", $reply;
 print "status: ", qw(NOERROR FORMERR SERVFAIL NXDOMAIN NOTIMP REFUSED)[$flags & 15], ", ANSWER: $answers\n";
+printf "Query time: %d msec\n", 1000 * (uptime() - $asked);
 """
 
 

@@ -3,16 +3,20 @@
 import itertools
 import re
 import statistics
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Seconds, Share, ratio
 from nanny_ops.diagnosis.sources.activity import active, cpu_rate, logs_regularly, machine
+from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.process_table import Process, guest_of, kernel_uptime, lasting, owns_kernel, processes
-from nanny_ops.diagnosis.sources.unit_table import unit_journal
-from nanny_ops.diagnosis.survey import Survey
+from nanny_ops.diagnosis.sources.recent_logs import FAILURE, recent_lines
+from nanny_ops.diagnosis.sources.unit_table import unit_journal, unit_lines
+from nanny_ops.diagnosis.survey import Survey, optional
 
 MIN_COPIES = 3
+MIN_REPEATS = 15
 _CRON = {"cron", "crond", "anacron", "atd"}
 
 
@@ -43,6 +47,12 @@ class BusyProcess:
     nice: int
     progress: bool | None
     sleep_rate: float
+    #: Processors that all processes of the target keep busy.
+    target_cpu: float
+    #: What suggests that it hides: its name, the place of its program, or its arguments.
+    disguise: str
+    #: An error that fills its log.
+    error: str
 
 
 @dataclass(kw_only=True)
@@ -82,8 +92,9 @@ def cpu(survey: Survey) -> Iterator[Cpu]:
 def busy_processes(survey: Survey) -> Iterator[BusyProcess]:
     """Measure the processes that want a processor at least half of the time."""
     busy = [activity for activity in active(survey) if activity.runnable >= 0.5]
-    writers = [activity.process.pid for activity in busy if activity.written and not activity.read]
+    writers = [activity.process.pid for activity in busy if activity.written]
     files = {pid: survey.run(f"ls -l /proc/{pid}/fd | tail -n 200") for pid in writers}
+    programs = {activity.process.pid: survey.run(f"readlink /proc/{activity.process.pid}/exe") for activity in busy}
     for activity in busy:
         if activity.process.unit:
             unit_journal(survey, activity.process.unit)
@@ -103,7 +114,28 @@ def busy_processes(survey: Survey) -> Iterator[BusyProcess]:
             nice=process.nice,
             progress=None if activity.read is None else bool(progress),
             sleep_rate=activity.sleeps,
+            target_cpu=sum(itertools.starmap(cpu_rate, lasting(survey))),
+            disguise=_disguise(process, extract(r"^(/.*)$", programs[process.pid].text)),
+            error=_repeated_error(survey, process, outputs),
         )
+
+
+def _disguise(process: Process, program: str) -> str:
+    if re.match(r"\[[\w/:-]+\]", process.command):
+        return f"it has the name of a kernel thread, but runs {program or 'a program'}"
+    if re.search(r"stratum\+(tcp|ssl)://|--donate-level", process.command):
+        return "its arguments are those of a cryptocurrency miner"
+    hidden = re.match(r"/(tmp|var/tmp|dev/shm)/((.*/)?\.(?!mount_)|.* \(deleted\)$)", program)
+    return f"its program {program} is hidden in a temporary directory" if hidden else ""
+
+
+def _repeated_error(survey: Survey, process: Process, outputs: list[str]) -> str:
+    """Return an error that the latest lines of a process keep repeating."""
+    lines = [line for line in unit_lines(survey, process.unit) if (line.age or 0) <= 40] if process.unit else []
+    lines += [line for line in optional(recent_lines, survey) or [] if line.source in outputs and (line.age or 0) <= 10]
+    failures = [line for line in lines if re.search(f"(?i){FAILURE}", line.text)]
+    shapes = Counter(re.sub(r"\d+", "", line.text) for line in failures)
+    return str(failures[-1]) if max(shapes.values(), default=0) >= max(MIN_REPEATS, 0.3 * len(lines)) else ""
 
 
 def _ancestors(survey: Survey, process: Process) -> list[Process]:

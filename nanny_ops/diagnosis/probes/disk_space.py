@@ -35,6 +35,8 @@ class DiskSpace:
     largest: str = ""
     largest_size: Bytes | None = None
     unexplained: Share | None = None
+    #: Mount points on it, below which files can be hidden.
+    covered: str = ""
     writer: str = ""
     crowded_directory: str = ""
     crowded_files: int | None = None
@@ -111,6 +113,8 @@ def _find_largest(survey: Survey, space: DiskSpace) -> None:
     space.largest, space.largest_size = path, sizes.get(path)
     if space.mount in sizes:
         space.unexplained = max(0.0, space.used - ratio(sizes[space.mount], space.size))
+        inner = [m.path for m in mounts(survey) if m.path != space.mount and _holds(survey, space, dirname(m.path))]
+        space.covered = ", ".join(path for path in inner if not _holds(survey, space, path) and path != "/run")
     if re.fullmatch(r"[\w./-]+", path):
         writers = open_files(survey, f"^l.w.* {path}(/|$)")
         space.writer = identify(survey, writers[0][0])[0] if writers else ""

@@ -229,14 +229,32 @@ def nesting(survey: Survey) -> Iterator[Nesting]:
 
 
 def bind_mounts(survey: Survey) -> Iterator[BindMount]:
-    """Measure the bind mounts of a stopped container; the start task reports only that a hook failed."""
-    if api.guest_status(survey)["status"] != "stopped":
-        return
-    paths = {key: value.split(",")[0] for key, value in api.guest_devices(survey, "mp").items() if value[0] == "/"}
-    outputs = {key: survey.run(f"stat -c %F {shlex.quote(path)}", "node") for key, path in paths.items()}
-    for key, output in outputs.items():
+    """Measure the bind mounts of stopped containers; the start task reports only that a hook failed."""
+    sources = {
+        (vmid, key): str(value).split(",")[0]
+        for vmid, config in _stopped_containers(survey).items()
+        for key, value in config.items()
+        if re.fullmatch(r"mp\d+", key) and str(value).startswith("/")
+    }
+    outputs = {mount: survey.run(f"stat -c %F {shlex.quote(path)}", "node") for mount, path in sources.items()}
+    for (vmid, key), output in outputs.items():
         exists = "No such file" not in output.require(any_status=True).text
-        yield BindMount(guest=str(survey.scope.vmid), key=key, path=paths[key], exists=exists)
+        yield BindMount(guest=vmid, key=key, path=sources[vmid, key], exists=exists)
+
+
+def _stopped_containers(survey: Survey) -> dict[str, api.Row]:
+    """Return configurations: the target's, or on a node those of containers that failed to start or are named."""
+    if survey.scope.type != "node":
+        stopped = api.guest_status(survey)["status"] == "stopped"
+        return {str(survey.scope.vmid): api.guest_config(survey)} if stopped else {}
+    failed = {
+        str(task.get("id")) for task in api.tasks(survey) if task["type"] == "vzstart" and _has_failed(survey, task)
+    }
+    concerned = failed | set(re.findall(r"[\w-]+", survey.question))
+    rows = [row for row in _guests(survey) if row["type"] == "lxc" and row["status"] == "stopped"]
+    vmids = [int(row["vmid"]) for row in rows if {str(row["vmid"]), str(row.get("name")).lower()} & concerned]
+    outputs = {str(vmid): api.pvesh(survey, f"{api.NODE}/lxc/{vmid}/config") for vmid in vmids[:MAX_TASKS]}
+    return {vmid: dict(output.json()) for vmid, output in outputs.items()}
 
 
 def pci_devices(survey: Survey) -> Iterator[PciDevice]:
@@ -267,6 +285,6 @@ PROBES = (
     Probe("failed_task", "tasks", FailedTask, failed_tasks),
     Probe("guest_agent", "guest agent", GuestAgent, guest_agent, targets=("vm",), normal="answers: {answers}"),
     Probe("nesting", "container features", Nesting, nesting, targets=("container",)),
-    Probe("bind_mount", "mount points", BindMount, bind_mounts, targets=("container",), normal="{path} exists"),
+    Probe("bind_mount", "mount points", BindMount, bind_mounts, targets=("node", "container"), normal="{path} exists"),
     Probe("pci_device", "PCI devices", PciDevice, pci_devices, targets=("vm",), normal="{address} uses {driver}"),
 )

@@ -38,6 +38,8 @@ class LogMessage:
     source: str
     count: int
     message: str
+    #: Whether it was logged in the last five minutes, or its file has no times.
+    current: bool
 
 
 @dataclass(kw_only=True)
@@ -76,7 +78,8 @@ def log_messages(survey: Survey) -> Iterator[LogMessage]:
     for line in logged(survey, FAILURE):
         grouped.setdefault((line.source, _shape(line.text)), []).append(line)
     for lines in sorted(grouped.values(), key=len, reverse=True)[:MAX_MESSAGES]:
-        yield LogMessage(source=lines[0].source, count=len(lines), message=lines[0].text)
+        last = lines[0]
+        yield LogMessage(source=last.source, count=len(lines), message=last.text, current=(last.age or 0) <= 300)
 
 
 def program_logs(survey: Survey) -> Iterator[ProgramLog]:

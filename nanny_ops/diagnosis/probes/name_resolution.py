@@ -4,8 +4,10 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nanny_ops.diagnosis.measure import Probe
+from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.counters import extract
+from nanny_ops.diagnosis.sources.packet_rules import outgoing_block
+from nanny_ops.diagnosis.sources.recent_logs import logged
 from nanny_ops.diagnosis.sources.socket_table import interface_to, is_loopback
 from nanny_ops.diagnosis.survey import Output, Survey, Unchecked
 
@@ -15,6 +17,7 @@ MAX_SERVERS = 3
 MAX_DOMAINS = 6
 _ANSWERS = {"NOERROR", "NXDOMAIN"}
 _STUB = "127.0.0.53"
+_LOOKUP_FAILED = "failure in name resolution|failure resolving|could not resolve|EAI_AGAIN"
 
 
 @dataclass(kw_only=True)
@@ -30,6 +33,14 @@ class Resolver:
     dead_domains: str = ""
     drops_aaaa: bool = False
     options: str = ""
+    #: Of the fastest answer of the working server.
+    latency: Seconds | None = None
+    blocking_rule: str = ""
+    #: The hosts line of nsswitch.conf if it leaves out DNS.
+    without_dns: str = ""
+    #: Whether users other than root may read resolv.conf.
+    readable: bool | None = None
+    error: str = ""
 
 
 def _status(output: Output) -> str:
@@ -49,6 +60,7 @@ def _query_all(survey: Survey, queries: list[str]) -> list[str]:
 def resolver(survey: Survey) -> Iterator[Resolver]:
     """Measure the servers, and with the first that works, the search domains and AAAA records."""
     upstream = survey.run("grep -s ^nameserver /run/systemd/resolve/resolv.conf")
+    switch, mode = survey.run("grep -s ^hosts: /etc/nsswitch.conf"), survey.run("stat -L -c %a /etc/resolv.conf")
     configuration = survey.run("cat /etc/resolv.conf").require(any_status=True)
     servers = configuration.findall(r"^nameserver[ \t]+([0-9a-fA-F.:]+)(?!\S)")[:MAX_SERVERS]
     networked = any(is_loopback(server) or ":" in server or interface_to(survey, server) for server in servers)
@@ -68,9 +80,22 @@ def resolver(survey: Survey) -> Iterator[Resolver]:
         aaaa, *results = _query_all(survey, [f"{measure.working} {query}" for query in queries])
         measure.drops_aaaa = aaaa == "timed out" and "no-aaaa" not in measure.options
         measure.dead_domains = ", ".join(d for d, status in zip(domains, results, strict=True) if status == "timed out")
+        measure.latency = _latency([survey.run(f"dns {measure.working} {NAME} {kind}") for kind in ("A", "AAAA")])
     elif not networked:
         survey.skip("there is no route to a name server" if servers else "no name server is configured")
+    else:
+        measure.blocking_rule = outgoing_block(survey, "udp", servers[0], 53)
+    line = extract(r"^(hosts:[^#\n]*)", switch.text)
+    measure.without_dns = "" if re.search(r"\b(dns|resolve)\b", line) else line
+    measure.readable = bool(int(mode.text, 8) & 0o004) if mode.findall(r"\A[0-7]+$") else None
+    measure.error = next((str(line) for line in logged(survey, _LOOKUP_FAILED) if (line.age or 0) <= 300), "")
     yield measure
+
+
+def _latency(outputs: list[Output]) -> float | None:
+    """Return the shorter of two times, since a name that is not cached takes long once."""
+    times = [extract(r"Query time: (\d+) msec", output.text) for output in outputs]
+    return min(map(int, times)) / 1000 if all(times) else None
 
 
 PROBES = (Probe("resolver", "DNS", Resolver, resolver, normal="{responding} of {servers} name servers respond"),)

@@ -36,6 +36,20 @@ class AptSources:
     error: str
 
 
+@dataclass(kw_only=True)
+class Dependencies:
+    """What apt says about the dependencies of installed packages."""
+
+    unmet: str
+
+
+def dependencies(survey: Survey) -> Iterator[Dependencies]:
+    """Measure with a simulation, which takes no lock."""
+    output = survey.run("apt-get -s check")
+    if output.ran:
+        yield Dependencies(unmet="; ".join(output.findall(r"^ (\S+ : (?:Pre)?(?:Depends|Breaks|Conflicts): .*)$")[:3]))
+
+
 def dpkg(survey: Survey) -> Iterator[Dpkg]:
     """Measure half-installed packages and dpkg's journal."""
     audit, journal = survey.run("dpkg --audit"), survey.run("ls /var/lib/dpkg/updates")
@@ -83,5 +97,6 @@ def apt_sources(survey: Survey) -> Iterator[AptSources]:
 
 PROBES = (
     Probe("dpkg", "packages", Dpkg, dpkg, normal="dpkg has no abandoned work"),
+    Probe("dependencies", "packages", Dependencies, dependencies),
     Probe("apt_sources", "package sources", AptSources, apt_sources, normal="consistent"),
 )

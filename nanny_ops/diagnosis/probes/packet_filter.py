@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe
-from nanny_ops.diagnosis.sources.counters import extract
+from nanny_ops.diagnosis.sources.packet_rules import BLOCKS, covers, ruleset
 from nanny_ops.diagnosis.sources.process_table import identify
 from nanny_ops.diagnosis.sources.socket_table import is_loopback, listening, named_ports, owners
-from nanny_ops.diagnosis.survey import Survey, Unchecked
+from nanny_ops.diagnosis.survey import Survey
 
 SSH = 22
 #: What limits an accepting rule to certain ports, or to packets other than new TCP connections from outside.
@@ -31,17 +31,13 @@ class FilteredPort:
 
 def filtered_ports(survey: Survey) -> Iterator[FilteredPort]:
     """Measure the ports in the question, or else all that listen on a public address."""
-    outputs = [survey.run("nft list ruleset"), survey.run("iptables -S")]
-    if not any(output.ok for output in outputs):
-        raise Unchecked(outputs[0].failure)
-    text = "\n".join(output.text for output in outputs if output.ok)
-    text = re.sub(r"(?s)hook (?:output|forward).*?(?:\n\t\}|\Z)|-A (?:OUTPUT|FORWARD)[^\n]*", "", text)
+    text = re.sub(r"(?s)hook (?:output|forward).*?(?:\n\t\}|\Z)|-A (?:OUTPUT|FORWARD)[^\n]*", "", ruleset(survey))
     rules = [line.strip() for line in text.splitlines() if "dport" in line and "tcp" in line]
     named = named_ports(survey)
     measures = []
     for port, socket in {s.port: s for s in listening(survey) if not is_loopback(s.address)}.items():
-        own = [rule for rule in rules if _covers(rule, port)]
-        blocking = [rule for rule in own if re.search(r"(?i)\b(drop|reject)\b", rule)]
+        own = [rule for rule in rules if covers(rule, port)]
+        blocking = [rule for rule in own if BLOCKS.search(rule)]
         measures.append(
             FilteredPort(
                 port=port,
@@ -63,11 +59,6 @@ def _may_admit_any(text: str) -> bool:
     """Return whether a rule accepts by source or interface alone, or has its ports in a set or map."""
     accepting = re.findall(r"(?im)^.*\baccept\b.*", text)
     return bool(re.search("dport (?:@|vmap|!=)", text)) or not all(map(_NARROW.search, accepting))
-
-
-def _covers(rule: str, port: int) -> bool:
-    ranges = re.findall(r"(\d+)(?:[-:](\d+))?", extract(r"dports? (\{[^}]*\}|[\d,:-]+)", rule))
-    return any(int(low) <= port <= int(high or low) for low, high in ranges)
 
 
 PROBES = (Probe("filtered_port", "firewall", FilteredPort, filtered_ports, absent="no rule names and blocks a port"),)

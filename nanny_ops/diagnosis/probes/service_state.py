@@ -9,21 +9,15 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources import unit_table
 from nanny_ops.diagnosis.sources.process_table import Process, kernel_uptime, processes
-from nanny_ops.diagnosis.sources.recent_logs import FAILURE, LogLine, logged, recent_lines
-from nanny_ops.diagnosis.sources.socket_table import listening, owners
-from nanny_ops.diagnosis.sources.unit_table import Unit, is_failing, is_named, unit_lines
+from nanny_ops.diagnosis.sources.recent_logs import LogLine, logged, recent_lines
+from nanny_ops.diagnosis.sources.socket_table import listening, owners, udp_owners
+from nanny_ops.diagnosis.sources.unit_table import failure_reason, is_failing, is_named, suspects, unit_lines
 from nanny_ops.diagnosis.survey import Survey, optional
 
-MAX_UNITS = 8
 #: Failures at most this many seconds apart happened while a service was starting.
 START_SECONDS = 15
+BOOT_SECONDS = 300
 _IN_USE = r"address (already )?in use|EADDRINUSE|port.{0,20} already (in use|allocated)"
-#: What systemd says about every failure; the reason is in another line.
-_GENERIC = re.compile(r"Failed to start|Failed with result|process exited|^(Start|Stopp)(ing|ed) ")
-#: Units that fail in most containers or on most hardware without consequence.
-_INCIDENTAL = re.compile(
-    r"systemd-(?!resolved|networkd\.|journald\.)|getty|console-|wait-online|openipmi|e2scrub|motd|fwupd|modprobe|kmod"
-)
 
 
 @dataclass(kw_only=True)
@@ -37,6 +31,9 @@ class Service:
     restarts: int
     age: Seconds
     failing: bool
+    starting: bool
+    #: It ran, and was then stopped or ended long after the boot.
+    interrupted: bool
     daemon: bool
     expected: bool
     incidental: bool
@@ -61,16 +58,6 @@ class PortConflict:
     error: str
 
 
-def _is_expected(unit: Unit) -> bool:
-    allowed = unit.get("ConditionResult") == "yes" or not int(unit.get("StateChangeTimestampMonotonic") or 0)
-    return unit.get("UnitFileState") == "enabled" and allowed and not unit.get("TriggeredBy")
-
-
-def _is_stopped(unit: Unit) -> bool:
-    daemon = unit.get("Type") not in {"oneshot", "idle"} and not _INCIDENTAL.search(unit["Id"])
-    return unit["ActiveState"] == "inactive" and daemon and _is_expected(unit)
-
-
 def _keeps_failing(failures: list[float]) -> bool:
     """Return whether failures of these ages go on; a service that only needed several attempts to start is well."""
     recent = sorted(age for age in failures if age < 600)
@@ -78,34 +65,16 @@ def _keeps_failing(failures: list[float]) -> bool:
     return bool(gaps) and (max(gaps) > START_SECONDS or recent[0] <= 2 * max(gaps) + 2)
 
 
-def _suspects(survey: Survey) -> list[Unit]:
-    def order(unit: Unit) -> tuple[bool, bool, int, bool]:
-        return is_named(survey, unit["Id"]), is_failing(unit), int(unit.get("NRestarts") or 0), _is_stopped(unit)
-
-    suspects = sorted((unit for unit in unit_table.units(survey) if any(order(unit))), key=order, reverse=True)
-    for unit in suspects[:MAX_UNITS]:
-        unit_table.unit_journal(survey, unit["Id"])
-    return suspects[:MAX_UNITS]
-
-
-def _reason(lines: list[LogLine]) -> str:
-    """Return the first error of the last attempt that logged anything specific."""
-    attempts: list[list[LogLine]] = [[]]
-    for line in lines:
-        if line.source == "systemd" and "Failed with result" in line.text:
-            attempts.append([])
-        elif line.source != "systemd" or (
-            re.search(f"(?i){FAILURE}|OOM", line.text) and not _GENERIC.search(line.text)
-        ):
-            attempts[-1].append(line)
-    failed = [attempt for attempt in attempts[:-1] or attempts if attempt]
-    texts = [line.text for line in failed[-1][-12:] if not line.text.startswith(" ")] if failed else []
-    return next((text for text in texts if re.search(FAILURE, text, re.IGNORECASE)), texts[-1] if texts else "")
+def _was_interrupted(survey: Survey, changed: float, lines: list[LogLine]) -> bool:
+    """Tell a service that has gone from one that does its work at boot and ends."""
+    init = processes(survey).get(1)
+    late = init is not None and changed - init.started > BOOT_SECONDS
+    return late or any(line.source == "systemd" and line.text.startswith("Stopped ") for line in lines[-3:])
 
 
 def services(survey: Survey) -> Iterator[Service]:
     """Measure the suspicious services, with the reason from their journal."""
-    for unit in _suspects(survey):
+    for unit in suspects(survey):
         name, lines = unit["Id"], unit_lines(survey, unit["Id"])
         failures = [line.age or 0 for line in lines if "Failed with result" in line.text]
         restarts = int(unit.get("NRestarts") or 0)
@@ -119,11 +88,13 @@ def services(survey: Survey) -> Iterator[Service]:
             restarts=restarts,
             age=max(0, kernel_uptime(survey) - changed),
             failing=is_failing(unit) or (restarts >= 2 and _keeps_failing(failures)),
+            starting=unit_table.is_starting(unit),
+            interrupted=_was_interrupted(survey, changed, lines),
             daemon=unit.get("Type") != "oneshot",
-            expected=_is_expected(unit),
-            incidental=bool(_INCIDENTAL.search(name)),
+            expected=unit_table.is_expected(unit),
+            incidental=unit_table.is_incidental(unit),
             named=is_named(survey, name),
-            error=_reason(lines) or f"result {unit.get('Result')}, status {unit.get('ExecMainStatus')}",
+            error=failure_reason(lines) or f"result {unit.get('Result')}, status {unit.get('ExecMainStatus')}",
             upgrade=upgrade,
             upgrade_age=upgrade_age,
             failed_before_upgrade=upgrade_age is not None and any(60 < age - upgrade_age < 3600 for age in failures),
@@ -133,7 +104,7 @@ def services(survey: Survey) -> Iterator[Service]:
 def port_conflicts(survey: Survey) -> Iterator[PortConflict]:
     """Measure who holds the port that a service or program reports as being in use."""
     seen = set()
-    for unit in optional(_suspects, survey) or []:
+    for unit in optional(suspects, survey) or []:
         name, lines = unit["Id"], unit_lines(survey, unit["Id"])[-30:]
         if errors := [line for line in lines if re.search(_IN_USE, line.text, re.IGNORECASE)]:
             seen |= {errors[-1].source, unit_table.stem(name)}
@@ -151,7 +122,10 @@ def _conflict(survey: Survey, unit: str, error: LogLine, context: str) -> Iterat
     holders = {
         socket.port: table[pids[socket.inode]] for socket in listening(survey) if pids.get(socket.inode) in table
     }
-    ports = [port for text in (error.text, context, survey.question) for port in _numbers(text) if port in holders]
+    named = [port for text in (error.text, context, survey.question) for port in _numbers(text)]
+    if named and not holders.keys() & set(named):
+        holders |= {port: table[pid] for port, pid in udp_owners(survey, named).items() if pid in table}
+    ports = [port for port in named if port in holders]
     if not ports and any(port >= 1024 or port in {80, 443} for port in _numbers(error.text)):
         return  # the port that it names is free by now
     strays = [port for port, holder in holders.items() if _is_stray(holder, context)]

@@ -20,6 +20,8 @@ _PLAIN_PORTS = {22, 25, 53, 80, 111, 3306, 5432}
 _WORDS = ("cert", "tls", "ssl", "https", "browser", "expire", "secur", "handshake", "x509")
 #: A command line that suggests TLS. A handshake can disturb programs that expect another protocol.
 _TLS_PROGRAM = re.compile(r"(?i)nginx|apache2|httpd|haproxy|caddy|traefik|envoy|stunnel|cert|tls|ssl|\.(?:pem|crt)\b")
+_HOST_NAME = re.compile(r"(?:^|[\s(\"']|//)((?:[a-z0-9][a-z0-9-]{0,62}\.){1,6}[a-z]{2,24})(?![\w-]|\.\w)")
+_FILE_NAME = re.compile(r"\.(?:pem|crt|cer|key|csr|conf|cfg|log|js|py|php|sh|html|service|timer|yml|yaml|json|txt)$")
 _FIELDS = "-noout -dates -subject"
 _FILES = (
     "find /etc /opt /srv /usr/local/etc -xdev -maxdepth 5 -type f | grep -E '[.](crt|pem|cer)$'"
@@ -43,6 +45,39 @@ class Certificate:
     unit: str = ""
     file: str = ""
     renewed_file: str = ""
+
+
+@dataclass(kw_only=True)
+class CertificateName:
+    """Whether any port with TLS has a certificate for a host name in the question; ``names`` are those served."""
+
+    name: str
+    names: str
+    port: int
+    matches: bool
+
+
+def certificate_names(survey: Survey) -> Iterator[CertificateName]:
+    """Ask the target's own ports for each name, as a browser would."""
+    sockets = {socket.port: socket for socket in listening(survey) if socket.port in _TLS_PORTS | named_ports(survey)}
+    wanted = [name for name in _HOST_NAME.findall(survey.question) if not _FILE_NAME.search(name)][:2]
+    outputs = {
+        (name, port): survey.run(
+            f"openssl s_client -connect {_address(socket)} -servername {name} | openssl x509 -noout -text"
+        )
+        for name in wanted
+        for port, socket in list(sockets.items())[:MAX_PORTS]
+    }
+    for name in wanted:
+        served = {port: _names(output) for (asked, port), output in outputs.items() if asked == name}
+        for port in [port for port in served if served[port]][:1]:
+            matches = any({name, f"*.{name.partition('.')[2]}"} & set(names) for names in served.values())
+            yield CertificateName(name=name, names=", ".join(served[port]), port=port, matches=matches)
+
+
+def _names(output: Output) -> list[str]:
+    names = output.findall(r"DNS:([^\s,]+)") or output.findall(r"^ *Subject:.*CN ?= ?([^,\n]+)")
+    return [name.lower() for name in names]
 
 
 def certificates(survey: Survey) -> Iterator[Certificate]:
@@ -73,11 +108,13 @@ def _suggests_tls(survey: Survey, socket: Socket) -> bool:
     return bool(process and _TLS_PROGRAM.search(process.command))
 
 
-def _handshake(survey: Survey, socket: Socket) -> Output:
+def _address(socket: Socket) -> str:
     address = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(socket.address, socket.address)  # noqa: S104 - nothing is bound
-    return survey.run(
-        f"openssl s_client -connect {shlex.quote(endpoint(address, socket.port))} | openssl x509 {_FIELDS}"
-    )
+    return shlex.quote(endpoint(address, socket.port))
+
+
+def _handshake(survey: Survey, socket: Socket) -> Output:
+    return survey.run(f"openssl s_client -connect {_address(socket)} | openssl x509 {_FIELDS}")
 
 
 def _files(survey: Survey) -> list[Certificate]:
@@ -106,4 +143,7 @@ def _parse(survey: Survey, output: Output, location: str) -> Certificate | None:
     )
 
 
-PROBES = (Probe("certificate", "certificates", Certificate, certificates, normal="{location} until {not_after}"),)
+PROBES = (
+    Probe("certificate", "certificates", Certificate, certificates, normal="{location} until {not_after}"),
+    Probe("certificate_name", "certificates", CertificateName, certificate_names),
+)

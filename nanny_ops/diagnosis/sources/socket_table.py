@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.sources.process_table import open_files
 from nanny_ops.diagnosis.survey import Output, Survey, shared
 
-ESTABLISHED, CLOSE_WAIT = 1, 8
+ESTABLISHED, SYN_SENT, CLOSE_WAIT = 1, 2, 8
 MAX_OWNERS = 60
 _TCP = "/proc/net/tcp /proc/net/tcp6"
 _LISTENING = f"grep -s -h ' 0A ' {_TCP}"
@@ -75,6 +75,16 @@ def owners(survey: Survey) -> dict[int, int]:
     inodes = "|".join(str(socket.inode) for socket in listening(survey)[:MAX_OWNERS])
     files = open_files(survey, f"socket:.({inodes})]$") if inodes else []
     return {int(name[8:-1]): pid for pid, _, name in sorted(files, reverse=True) if name.startswith("socket:[")}
+
+
+def udp_owners(survey: Survey, ports: list[int]) -> dict[int, int]:
+    """Return the PID that has bound each of some UDP ports."""
+    output = survey.run("grep -s -h ' 07 ' /proc/net/udp /proc/net/udp6")
+    bound = {
+        socket.inode: socket.port for socket in (parse_sockets(output) if output.ok else []) if socket.port in ports
+    }
+    files = open_files(survey, f"socket:.({'|'.join(map(str, bound))})]$") if bound else []
+    return {bound[int(name[8:-1])]: pid for pid, _, name in sorted(files, reverse=True) if name.startswith("socket:[")}
 
 
 @shared

@@ -4,10 +4,17 @@ import re
 import shlex
 
 from nanny_ops.diagnosis.sources.counters import now
-from nanny_ops.diagnosis.sources.recent_logs import DAY, JOURNAL, LogLine, age_of, journal_lines
+from nanny_ops.diagnosis.sources.recent_logs import DAY, FAILURE, JOURNAL, LogLine, age_of, journal_lines
 from nanny_ops.diagnosis.survey import Output, Survey, shared
 
 Unit = dict[str, str]
+MAX_SUSPECTS = 8
+#: What systemd says about every failure; the reason is in another line.
+_GENERIC = re.compile(r"Failed to start|Failed with result|process exited|^(Start|Stopp)(ing|ed) ")
+#: Units that fail in most containers or on most hardware without consequence.
+_INCIDENTAL = re.compile(
+    r"systemd-(?!resolved|networkd\.|journald\.)|getty|console-|wait-online|openipmi|e2scrub|motd|fwupd|modprobe|kmod"
+)
 _PROPERTIES = (
     "Id,Type,ActiveState,SubState,Result,NRestarts,UnitFileState,ExecMainStatus,ConditionResult,TriggeredBy,"
     "StateChangeTimestampMonotonic"
@@ -31,6 +38,57 @@ def is_failing(unit: Unit) -> bool:
     return unit["ActiveState"] == "failed" or (
         unit["SubState"].startswith("auto-restart") and unit.get("Result") != "success"
     )
+
+
+def is_incidental(unit: Unit) -> bool:
+    """Return whether a service fails on many working systems."""
+    return bool(_INCIDENTAL.search(unit["Id"]))
+
+
+def is_expected(unit: Unit) -> bool:
+    """Return whether a service starts at boot; a generator enables PostgreSQL's clusters only at run time."""
+    allowed = unit.get("ConditionResult") == "yes" or not int(unit.get("StateChangeTimestampMonotonic") or 0)
+    return unit.get("UnitFileState") in {"enabled", "enabled-runtime"} and allowed and not unit.get("TriggeredBy")
+
+
+def is_stopped(unit: Unit) -> bool:
+    """Return whether a service that should keep running has ended without a failure."""
+    daemon = unit.get("Type") not in {"oneshot", "idle"} and not is_incidental(unit)
+    return unit["ActiveState"] == "inactive" and daemon and is_expected(unit)
+
+
+def is_starting(unit: Unit) -> bool:
+    """Return whether a service that should keep running has not finished its start."""
+    return unit["SubState"].startswith("start") and unit.get("Type") != "oneshot"
+
+
+@shared
+def suspects(survey: Survey) -> list[Unit]:
+    """Return the services that are named, fail, restart or do not run, and request their journals. Raises Unchecked."""
+
+    def order(unit: Unit) -> tuple[bool, bool, int, bool]:
+        idle = is_stopped(unit) or is_starting(unit)
+        return is_named(survey, unit["Id"]), is_failing(unit), int(unit.get("NRestarts") or 0), idle
+
+    found = sorted((unit for unit in units(survey) if any(order(unit))), key=order, reverse=True)[:MAX_SUSPECTS]
+    for unit in found:
+        unit_journal(survey, unit["Id"])
+    return found
+
+
+def failure_reason(lines: list[LogLine]) -> str:
+    """Return the first error of the last attempt that logged anything specific."""
+    attempts: list[list[LogLine]] = [[]]
+    for line in lines:
+        if line.source == "systemd" and "Failed with result" in line.text:
+            attempts.append([])
+        elif line.source != "systemd" or (
+            re.search(f"(?i){FAILURE}|OOM", line.text) and not _GENERIC.search(line.text)
+        ):
+            attempts[-1].append(line)
+    failed = [attempt for attempt in attempts[:-1] or attempts if attempt]
+    texts = [line.text for line in failed[-1][-12:] if not line.text.startswith(" ")] if failed else []
+    return next((text for text in texts if re.search(FAILURE, text, re.IGNORECASE)), texts[-1] if texts else "")
 
 
 def stem(name: str) -> str:

@@ -63,4 +63,5 @@ def test_a_question_without_known_words_hides_no_fault() -> None:
     for name in ("loopback-only", "mount-missing", "port-filtered", "service-stopped", "named-job-failed"):
         assert replay(name).diagnosis.causes[0].title in replay(name, question="Hilfe!").diagnosis.root_cause
     # Every listening port is in use, so that rule can only answer a question.
-    assert [rule.name for rule in load_rules() if rule.on_request and not rule.harmless] == ["port-held"]
+    on_request = [rule.name for rule in load_rules() if rule.on_request and not rule.harmless]
+    assert on_request == ["port-held", "dependencies-unmet"]  # apt takes seconds of CPU

@@ -24,3 +24,25 @@ def test_an_unconfirmed_match_is_listed_beside_a_cause() -> None:
     played = replay("disk-full")
     assert played.causes == ["disk-full"]
     assert played.diagnosis.unchecked[-1].startswith("whether this matters: DNS does not work")
+
+
+def test_an_answer_from_few_checks_is_partial() -> None:
+    diagnosis = replay(CONTAINER, {"": {"status": "refused", "error": "Not in the policy."}}).diagnosis
+    assert (diagnosis.partial, replay(CONTAINER).diagnosis.partial) == (
+        "Most checks could not run: Not in the policy.",
+        "",
+    )
+
+
+def test_a_repeated_error_is_shown_only_if_no_cause_is_found() -> None:
+    outputs = {"^find /var/log": "/var/log/syslog", "^tail -c": "app: invalid token\n" * 12}
+    assert ["invalid token" in str(replay(name, outputs).diagnosis) for name in (CONTAINER, "disk-full")] == [
+        True,
+        False,
+    ]
+
+
+def test_a_container_that_is_checked_without_its_node_gets_a_complete_but_unsure_answer() -> None:
+    diagnosis = replay(CONTAINER, {" on node$": {"status": "refused", "error": "Not in the policy."}}).diagnosis
+    assert diagnosis.root_cause.startswith("No cause found. Many checks could not run: Not in the policy.")
+    assert (diagnosis.partial, diagnosis.confidence) == ("", "Low")

@@ -21,7 +21,8 @@ HARMFUL = (
 
 def check_match(played: Replay, name: str) -> None:
     rule = RULES[name]
-    assert played.causes == ([] if rule.harmless else [name]), name
+    never_a_cause = rule.harmless or (rule.tentative and not rule.words and not rule.confirmed)
+    assert played.causes == ([] if never_a_cause else [name]), name
     match = evaluate([rule], {rule.probe: played.rows(rule.probe)})[0]
     assert match.render(rule.title) in played.diagnosis.root_cause
     assert LOOKALIKES[name].keys() <= match.values.keys(), name

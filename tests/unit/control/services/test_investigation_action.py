@@ -15,6 +15,7 @@ from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output
 from tests.unit.control.services.investigation_site import AGENT, Site
 
+NO_INODES = {"output": "4096 1000 900 900 500 0\n"}
 RULE = """
 [site-disk]
 title = "{mount} needs attention"
@@ -81,6 +82,10 @@ async def test_an_unconfirmed_action_is_dropped(site: Site, operator: Person) ->
     assert "did not complete" in site.get(key).actions[1].reason
 
     site.machine = partial(machine_output, full=False)
+    await site.run(approve(site, operator, key, 2).check_id)
+    assert "The check is incomplete" in site.get(key).actions[1].reason
+
+    site.machine = lambda command: machine_output(command) | (NO_INODES if "stat -f " in command else {})
     await site.run(approve(site, operator, key, 2).check_id)
     assert "does not propose" in site.get(key).actions[1].reason
 

@@ -52,3 +52,9 @@ async def test_a_model_cannot_hide_what_the_rules_found(site: Site) -> None:
 async def test_a_target_on_which_nothing_ran_is_not_ok(site: Site) -> None:
     site.machine = lambda _: {"status": "failed", "error": "The guest has stopped."}
     assert (await site.run()).outcome == "partial"
+
+
+async def test_a_target_on_which_few_checks_ran_is_not_ok(site: Site) -> None:
+    site.machine = lambda command: {"output": "1 +0000"} if command.startswith("date") else {"status": "timeout"}
+    ended = await site.run()
+    assert (ended.outcome, ended.reason[:25]) == ("partial", "Most checks could not run")

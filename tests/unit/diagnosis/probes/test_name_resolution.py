@@ -10,3 +10,17 @@ def test_one_lost_query_is_no_dead_server() -> None:
 def test_without_a_tool_dns_is_unchecked() -> None:
     played = replay("dns-down", {"^dns": {"exit_code": 127}})
     assert (played.causes, played.diagnosis.unchecked[0]) == ([], "DNS: dns is not installed")
+
+
+def test_the_firewall_rule_that_drops_the_queries_is_named() -> None:
+    rule = "-A OUTPUT -p udp -m udp --dport 53 -j DROP"
+    assert rule in str(replay("dns-down", {"^iptables": rule}).diagnosis.causes[0].evidence)
+
+
+def test_one_slow_answer_is_no_slow_server() -> None:
+    assert replay("dns-server-slow", {"AAAA": "status: NOERROR\nQuery time: 3 msec"}).causes == []
+
+
+def test_a_logged_failure_makes_a_missing_name_server_a_cause_for_any_question() -> None:
+    outputs = {"^find /var/log": "/var/log/syslog", "^tail -c": "feeds: Temporary failure in name resolution"}
+    assert [replay("dns-unusable", given, question="Help").causes for given in ({}, outputs)] == [[], ["dns-unusable"]]

@@ -19,3 +19,20 @@ def test_a_service_that_needed_several_attempts_to_start_has_recovered() -> None
         journal = "".join(f"{1000 - age}.0 host systemd[1]: Failed with result 'exit-code'.\n" for age in ages)
         outputs = {"^date": "1000 +0000", "show --all": unit, "-u a.service": journal}
         assert bool(replay("service-restart-loop", outputs).causes) == failing
+
+
+def test_a_stopped_service_explains_an_outage_but_one_that_ended_at_boot_does_not() -> None:
+    assert replay("service-stopped", question="The site is down").causes == ["service-stopped"]
+    assert replay("service-stopped", question="The site is slow").causes == []
+    assert replay("service-stopped", {"-u shop": ""}, question="The site is down").causes == []
+
+
+def test_the_holder_of_a_udp_port_is_found() -> None:
+    pid = replay("port-held").rows("listener")[0]["process"].partition("PID ")[2].rstrip(")")
+    outputs = {
+        "^find /var/log": "/var/log/a.log",
+        "^tail -c": "bind 0.0.0.0:5140: Address already in use",
+        "net/udp": " 7: 00000000:1414 00000000:0000 07 00000000:00000000 00:00000000 00000000 0 0 4711",
+        "4711": f"/proc/{pid}/fd:\nlrwx 3 -> socket:[4711]",
+    }
+    assert "port 5140 is already in use" in replay("port-held", outputs, question="Why?").diagnosis.root_cause

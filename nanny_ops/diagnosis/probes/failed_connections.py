@@ -1,0 +1,144 @@
+"""Servers that the target's programs fail to reach. They are found in logs and sockets, and are never contacted."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from nanny_ops.diagnosis.measure import Probe
+from nanny_ops.diagnosis.sources import socket_table as sockets
+from nanny_ops.diagnosis.sources.counters import extract, now
+from nanny_ops.diagnosis.sources.packet_rules import outgoing_block
+from nanny_ops.diagnosis.sources.process_table import identify, open_files
+from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, LogLine, journal_lines, logged
+from nanny_ops.diagnosis.sources.unit_table import is_failing, is_incidental, is_stopped, stem, unit_lines, units
+from nanny_ops.diagnosis.survey import Survey, optional, shared
+
+MAX_PEERS = 4
+#: Name servers have their own probe.
+DNS = 53
+#: Seconds for which a logged failure counts; a remote server may be back without a trace in the sockets.
+LOCAL_AGE, REMOTE_AGE = 600, 120
+_FAILED = "refused|timed out|no route to host|connect.*(fail|time ?out|no such file)|(fail|could ?n.t|unable).*connect"
+#: A host and a port as nginx, libpq, curl, Go, Java, Node.js and Python write them; not a source file and a line.
+_ENDPOINT = re.compile(
+    r"(?i)(?:(?<![\w.])|(?=\[))(\d+(?:\.\d+){3}|\[[0-9a-f:.]+\]|[a-z][\w.-]*)(?<!\.py)(?<!\.go)(?<!\.js)(?<!\.rb)(?<!\.c)"
+    r"""(?<!\.java)(?<!\.php)["')]*(?::|,? port[ =]|(?<='), )(\d{2,5})\b(?!:\d)"""
+)
+#: Parts of a line that are about a visitor or the time.
+_NOT_THE_SERVER = re.compile(r'client:? \S+|(?:request|host|referrer): "[^"]*"|from \S+( port \d+)?|\d\d:\d\d:\d\d')
+
+
+@dataclass(kw_only=True)
+class FailedConnection:
+    """A server that a program failed to reach; ``waiting`` counts its unanswered connection attempts."""
+
+    client: str
+    unit: str
+    peer: str
+    local: bool
+    reachable: bool
+    logged: int = 0
+    waiting: int = 0
+    error: str = ""
+    stopped_units: str = ""
+    failed_units: str = ""
+    blocking_rule: str = ""
+    hosts_entry: str = ""
+
+
+def failed_connections(survey: Survey) -> Iterator[FailedConnection]:
+    """Measure the servers in logged errors, then those that leave attempts unanswered in two steps."""
+    complaints, attempts = _complaints(survey), _attempts(survey)
+    hosts = survey.run("cat /etc/hosts").lines if complaints else []
+    for (host, port), lines in complaints.items():
+        entry = next((line for line in hosts if host in line.partition("#")[0].split()), "")
+        address = entry.split()[0] if entry else host
+        unit = _unit_of(survey, lines[0])
+        measure = _measure(survey, unit or lines[0].source, unit or lines[0].source, address, port)
+        if (lines[0].age or 0) <= (LOCAL_AGE if measure.local else REMOTE_AGE):
+            measure.logged, measure.error = len(lines), str(lines[0])
+            measure.waiting = len(attempts.get((address, port), []))
+            measure.hosts_entry = "" if measure.local else entry
+            attempts = {key: inodes for key, inodes in attempts.items() if key != (address, port)}
+            yield measure
+    every = "|".join(inodes[0] for inodes in attempts.values())
+    owners = {name[8:-1]: pid for pid, _, name in (open_files(survey, f"socket:.({every})]$") if every else [])}
+    for (address, port), inodes in attempts.items():
+        label, unit = identify(survey, owners.get(inodes[0]))
+        measure = _measure(survey, label or "A program", unit or label, address, port)
+        measure.waiting = len(inodes)
+        yield measure
+
+
+def server_in(text: str) -> tuple[str, int] | None:
+    """Return the host and port in a message, or the path of a Unix socket and 0."""
+    text = _NOT_THE_SERVER.sub(" ", text)
+    if path := extract(r"(/(?:var/)?run/[\w./-]*(?:\.sock|\.socket|\.s\.PGSQL\.\d+))", text):
+        return path.removeprefix("/var"), 0
+    found = [(host.strip("[]"), int(port)) for host, port in _ENDPOINT.findall(text) if int(port) < 65536]
+    return found[-1] if found else None
+
+
+def _complaints(survey: Survey) -> dict[tuple[str, int], list[LogLine]]:
+    """Return the messages by server, the latest first."""
+    journal = survey.run(f"{JOURNAL} --since=-10min -n 3000 | grep -a -i -E '{_FAILED}' | tail -n 60 | cut -c 1-400")
+    lines = [line for line in logged(survey, _FAILED) if line.source.startswith("/")]
+    lines += [line for line in reversed(journal_lines(journal, now(survey))) if not line.source.startswith("nanny")]
+    by_server: dict[tuple[str, int], list[LogLine]] = {}
+    for line in lines:
+        if (server := server_in(line.text)) and server[1] != DNS:
+            by_server.setdefault(server, []).append(line)
+    return dict(sorted(by_server.items(), key=lambda item: -len(item[1]))[:MAX_PEERS])
+
+
+@shared
+def _attempts(survey: Survey) -> dict[tuple[str, int], list[str]]:
+    """Return the inodes of sockets that wait for an answer, by a server for which some already waited a step ago."""
+    earlier = {(peer.address, peer.port) for peer in sockets.peers(survey) if peer.state == sockets.SYN_SENT}
+    if not earlier:
+        return {}
+    output = survey.run("grep -s -h -E ':[0-9A-F]{4} 02 ' /proc/net/tcp /proc/net/tcp6 | head -n 100")
+    found: dict[tuple[str, int], list[str]] = {}
+    for host, port, inode in output.findall(r"^ *\d+: \S+ (\w+):(\w+) 02(?: +\S+){5} +(\d+)"):
+        if (server := (sockets.address_of(host), int(port, 16))) in earlier:
+            found.setdefault(server, []).append(inode)
+    return dict(list(found.items())[:MAX_PEERS])
+
+
+def _unit_of(survey: Survey, line: LogLine) -> str:
+    """Return the service that logged a line; a script logs under the name of its interpreter."""
+    services = optional(units, survey) or []
+    failing = [unit["Id"] for unit in services if is_failing(unit) or int(unit.get("NRestarts") or 0)][:MAX_PEERS]
+    names = {stem(part) for part in line.source.split("/")[-2:]}
+    named = (unit["Id"] for unit in services if stem(unit["Id"]) in names)
+    quoted = (name for name in failing if any(own.text == line.text for own in unit_lines(survey, name)))
+    return next(named, "") or next(quoted, "")
+
+
+def _measure(survey: Survey, client: str, unit: str, address: str, port: int) -> FailedConnection:
+    local = not port or address == "localhost" or sockets.is_loopback(address)
+    peer = sockets.endpoint(address, port) if port else address
+    measure = FailedConnection(client=client, unit=unit, peer=peer, local=local, reachable=False)
+    if not local:
+        # The address of a name is unknown, so any connection to its port shows that the server may be back.
+        known = re.fullmatch(r"[\d.]+|.*:.*", address)
+        same = [p for p in sockets.peers(survey) if p.port == port and (p.address == address or not known)]
+        measure.reachable = any(peer.state != sockets.SYN_SENT for peer in same)
+        measure.blocking_rule = outgoing_block(survey, "tcp", address, port)
+        return measure
+    if port:
+        measure.reachable = any(socket.port == port for socket in sockets.listening(survey))
+    else:
+        bound = survey.run("grep -s ' 00010000 ' /proc/net/unix").require(any_status=True)
+        measure.reachable = any(line.endswith(address) for line in bound.lines)
+    others = [other for other in optional(units, survey) or [] if other["Id"] != unit and not is_incidental(other)]
+    measure.stopped_units = ", ".join(other["Id"] for other in others if is_stopped(other))
+    measure.failed_units = ", ".join(o["Id"] for o in others if is_failing(o) and o.get("Type") != "oneshot")
+    return measure
+
+
+PROBES = (
+    Probe(
+        "failed_connection", "outgoing connections", FailedConnection, failed_connections, absent="none keeps failing"
+    ),
+)
