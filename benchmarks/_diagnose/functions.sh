@@ -44,6 +44,12 @@ website() {
     systemctl enable --quiet --now nginx
 }
 
+# visitor PORT: request a page every second.
+visitor() {
+    program visitor /bin/bash <<<"while sleep 1; do { printf 'GET / HTTP/1.0\r\n\r\n' >&0; cat; } <>/dev/tcp/127.0.0.1/$1; done"
+    unit visitor StandardOutput=null
+}
+
 # certificate DAYS: issue /etc/ssl/shop.pem; it has expired if DAYS is negative.
 certificate() {
     openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=shop.site.test \

@@ -22,7 +22,7 @@ def test_only_the_first_cause_with_its_culprit_is_right() -> None:
 
 def test_no_question_gives_its_cause_away() -> None:
     broken = [scenario for scenario in SCENARIOS.values() if scenario.fault]
-    assert (len(broken), len(SCENARIOS)) == (44, 70)
+    assert (len(broken), len(SCENARIOS)) == (67, 98)
     for scenario in broken:
         assert scenario.culprit
         assert not re.search(scenario.cause, scenario.question, re.IGNORECASE), scenario.name
