@@ -72,9 +72,14 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     if policy is None:
         return []
     lists = ("operations", "modes", "targets", "scripts", "commands", "times")
-    words = [f"{name}: {', '.join(policy[name]) or 'none'}" for name in lists if policy.get(name) is not None]
+    words = [f"{name}: {_first(policy[name]) or 'none'}" for name in lists if policy.get(name) is not None]
     signed = f"signatures: {policy['signatures']}, {policy['threshold']} needed"
     return [f"file: {policy['file'] or 'none'}", *(f"only {word}" for word in words), signed]
+
+
+def _first(names: list[str], most: int = 20) -> str:
+    more = f" and {len(names) - most} more (--json lists all)" if len(names) > most else ""
+    return ", ".join(names[:most]) + more
 
 
 def describe_pause(agent: Mapping[str, Any]) -> str:

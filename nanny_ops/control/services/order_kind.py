@@ -220,7 +220,7 @@ def waiting_for(operation: Operation) -> str:
     if operation.status not in {Status.PENDING, Status.DELIVERED}:
         return ""
     if not operation.agent_id:
-        return "The control plane has not started it yet."
+        return operation.reason or "The control plane has not started it yet."
     if operation.asked_at is not None and operation.reason:
         return operation.reason.removeprefix(WAITS)
     if operation.status == Status.DELIVERED:

@@ -11,6 +11,8 @@ def test_only_what_a_policy_narrows_is_told() -> None:
     told = asdict(PolicyReport(modes=["dry-run"], targets=[], signatures="offline", threshold=2))
     words = ["file: none", "only modes: dry-run", "only targets: none", "signatures: offline, 2 needed"]
     assert allowed(told) == words
+    many = asdict(PolicyReport(commands=[f"c{number}" for number in range(150)]))
+    assert allowed(many)[1].endswith("c18, c19 and 130 more (--json lists all)")
 
 
 def test_a_rest_is_told_with_its_end_and_the_way_out() -> None:
