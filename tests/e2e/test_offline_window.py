@@ -11,6 +11,9 @@ from tests.e2e.site import Site, until
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
 PATIENCE = 120
+#: Seconds until the window opens; the processes are started again with their clocks set to that time.
+AHEAD = 600
+LATER = {"PYTHONPATH": str(Path(__file__).parents[1] / "later_clock"), "CLOCK_AHEAD": str(AHEAD)}
 
 
 def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) -> None:
@@ -23,14 +26,14 @@ def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) ->
         agent, runs = site.post.agent, site.container(site.post.vmid).rootfs / "var/log/offline-runs"
         until(lambda: site.rows("/api/proxmox/guests"), "the inventory", PATIENCE)
         script = site.upload("#!/bin/sh\necho ran >>/var/log/offline-runs\necho '[]'\n")
-        window = {"name": "soon", "at": "2045-01-01", "duration_seconds": 3600}
+        window = {"name": "soon", "at": stamp(now() + timedelta(seconds=AHEAD)), "duration_seconds": 3600}
         site.operator.post("/api/windows", json=window).raise_for_status()
         terms = {"select": {"vmids": [site.post.vmid]}, "policy": {"mode": "apply", "script_id": script}}
         site.operator.post("/api/schedules", json={"name": "web", "window": "soon", "offline": True, **terms})
-        site.operator.put("/api/windows/soon", json=window | {"at": stamp(now() + timedelta(seconds=30))})
         agent.wait_for_log("event=schedule_stored orders=1", deadline=PATIENCE)
         site.server.kill()
         agent.kill()
+        agent.settings, site.server.env = agent.settings | LATER, site.server.env | LATER
         agent.start(linked=False)
         agent.wait_for_log("event=offline_start", deadline=PATIENCE)
         until(runs.exists, "the patch", PATIENCE)
