@@ -15,7 +15,7 @@
       changed_when: false # it only looks
       check_mode: false
 
-    - name: Tell both
+    - name: Show both
       ansible.builtin.debug:
         msg: >-
           {{ ansible_facts.distribution }} {{ ansible_facts.distribution_version }}, kernel {{ ansible_facts.kernel }},

@@ -19,8 +19,8 @@ from tests.house.tree import ROOT
 FILE = ROOT / "docs" / "commands.md"
 HEAD = """# Commands and options
 
-Written by `./run docs` from the programs; `--help` behind any command shows the same. How to sign in, what the output
-formats are and what exit codes mean is in [the command line](cli.md).
+Written by `./run docs` from the programs; `--help` behind any command shows the same. See also
+[signing in and output formats](cli.md), and [exit codes](exit-codes.md).
 
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
 """

@@ -53,7 +53,7 @@ def test_facts_of_a_machine_that_is_known_and_none_of_one_that_is_not(site: Serv
         run = ended(boss, order(boss, "facts", limit=["agents"]))
         assert (run["outcome"], run["hosts"]["node1"]["ok"]) == ("ok", 4), run
         events = boss.get(f"/api/playbook-runs/{run['id']}/events").json()["items"]
-        told = next(event["message"] for event in events if event.get("task") == "Tell both" and event.get("host"))
+        told = next(event["message"] for event in events if event.get("task") == "Show both" and event.get("host"))
         assert told.startswith("Debian ")
         assert "MiB free on /" in told
         run = ended(boss, order(boss, "facts", vars={"least_free_mb": 10**9}))
