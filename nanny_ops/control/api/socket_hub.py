@@ -67,6 +67,16 @@ class Hub:
         if not self.by_user:
             self._stop()
 
+    async def sweep(self) -> None:
+        """Send the pings that are due, and close connections that are silent, stalled or without a valid token."""
+        holders: dict[str, list[Connection]] = {}
+        for connection in self._all():
+            _beat(connection)
+            holders.setdefault(connection.token, []).append(connection)
+        with contextlib.suppress(Unavailable):
+            for token, connections in holders.items():
+                await self._check(token, connections)
+
     def _stop(self) -> None:
         while self._tasks:
             self._tasks.pop().cancel()
@@ -120,13 +130,7 @@ class Hub:
     async def _sweep_forever(self) -> None:
         while True:
             await asyncio.sleep(self.interval)
-            holders: dict[str, list[Connection]] = {}
-            for connection in self._all():
-                _beat(connection)
-                holders.setdefault(connection.token, []).append(connection)
-            with contextlib.suppress(Unavailable):
-                for token, connections in holders.items():
-                    await self._check(token, connections)
+            await self.sweep()
 
     async def _check(self, token: str, connections: list[Connection]) -> None:
         try:

@@ -6,6 +6,7 @@ import time
 import httpx
 import pytest
 from sqlalchemy.exc import OperationalError, ProgrammingError
+from structlog.testing import capture_logs
 
 from nanny_ops.cli.serve import refuse_open_bind
 from nanny_ops.control.services import thread
@@ -197,7 +198,8 @@ def test_faults_have_their_codes_and_reveal_nothing(
         raise fault
 
     monkeypatch.setattr(thread, "get", fail)
-    answer = plane.http.get("/api/threads/any", headers=plane.account().headers | {"Connection": "close"})
+    with capture_logs():  # drawing the traceback would take most of this file's time
+        answer = plane.http.get("/api/threads/any", headers=plane.account().headers | {"Connection": "close"})
     assert (refusal(answer), answer.headers["x-api-version"]) == (expected, "2.0.0")
     assert "hidden" not in answer.text
 

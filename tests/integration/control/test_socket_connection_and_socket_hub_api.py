@@ -1,15 +1,18 @@
 """Opening, keeping and closing real WebSockets."""
 
+import asyncio
 import json
 import re
 from base64 import urlsafe_b64encode
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 from websockets.exceptions import ConnectionClosed
 
-from nanny_ops.control.api import socket_connection, socket_hub
+from nanny_ops.control.api import socket_connection
 from nanny_ops.control.api.websocket import hub_of
 from nanny_ops.control.services import thread
 from nanny_ops.control.store import event as events
@@ -28,6 +31,20 @@ from tests.served_app import (
 )
 
 __all__ = ["plane", "shared_app"]
+
+
+@pytest.fixture
+def sweep(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> Callable[[int], None]:
+    """Stop the hub's timer, and return a function that lets some of its seconds pass."""
+    hub = hub_of({"app": plane.app})
+    wait_for(lambda: not hub.by_user)
+    monkeypatch.setattr(hub, "interval", 3600)
+
+    def run(seconds: int) -> None:
+        for _ in range(seconds):
+            asyncio.run_coroutine_threadsafe(hub.sweep(), hub._tasks[0].get_loop()).result(PATIENCE)
+
+    return run
 
 
 @pytest.mark.rows("W-01", "WS-1")
@@ -59,13 +76,15 @@ def test_without_a_valid_token(plane: ServedApp, query: str) -> None:
 
 
 @pytest.mark.rows("WX-7", "WX-11")
-def test_a_connection_ends_with_its_token(plane: ServedApp) -> None:
+def test_a_connection_ends_with_its_token(plane: ServedApp, sweep: Callable[[int], None]) -> None:
     leaving, disabled, admin = plane.account(), plane.account(), plane.account("admin")
     with plane.socket(leaving) as one, plane.socket(disabled) as two, plane.socket(admin) as three:
         plane.http.post("/api/auth/logout", headers=leaving.headers)
         plane.http.patch(f"/api/users/{disabled.id}", json={"disabled": True}, headers=admin.headers)
+        sweep(1)
         assert (close_code(one), close_code(two)) == (4000, 1008)
         plane.advance(3601)
+        sweep(1)
         assert close_code(three) == 4001
     with plane.connect(f"/ws?token={admin.token}") as socket:
         assert close_code(socket) == 4001
@@ -98,15 +117,17 @@ def test_the_sixth_connection_closes_the_oldest_and_all_are_counted(plane: Serve
 
 
 @pytest.mark.rows("WC-5", "WC-6", "WS-9", "WX-2")
-def test_a_client_stays_as_long_as_it_answers_pings(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hub_of({"app": plane.app}), "interval", 0.02)
-    monkeypatch.setattr(socket_hub, "PING_EVERY", 5)
+def test_a_client_stays_as_long_as_it_answers_pings(plane: ServedApp, sweep: Callable[[int], None]) -> None:
+    totals = hub_of({"app": plane.app}).totals
     with plane.socket(plane.account()) as answering, plane.socket(plane.account()) as silent:
-        for _ in range(14):
+        for received in range(totals["total_messages_received"], totals["total_messages_received"] + 4):
+            sweep(30)
             assert json.loads(answering.recv(PATIENCE)).items() > {"type": "ping", "system": True}.items()
             answering.send("pong")
+            wait_for(lambda before=received: totals["total_messages_received"] > before)
         send(answering, "ping")
         assert receive(answering)["type"] == "pong"
+        assert [json.loads(silent.recv(PATIENCE))["type"] for _ in range(2)] == ["ping", "ping"]
         assert close_code(silent) == 1001
 
 
@@ -155,9 +176,10 @@ def test_frames_that_are_no_messages(plane: ServedApp, data: bytes | int, code: 
 def test_a_fault_closes_only_its_connection(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(thread, "newest", None)
     user = plane.account()
-    with plane.socket(user) as one, plane.socket(user) as two:
+    with plane.socket(user) as one, plane.socket(user) as two, capture_logs() as logged:
         send(one, "get_thread_history")
         assert close_code(one) == 1011
+        assert "unexpected error" in [entry["event"] for entry in logged]
         two.send("ping")
         assert receive(two)["type"] == "pong"
 
@@ -179,3 +201,15 @@ def test_a_slow_reader_is_closed_and_resumes_without_loss(plane: ServedApp, monk
     with plane.socket(user, f"&last_seq={frames[-1]['seq']}") as socket:
         frames += until(socket, "resumed")[:-1]
     assert [frame["payload"]["index"] for frame in frames] == list(range(200))
+
+
+@pytest.mark.usefixtures("sweep")
+def test_an_expired_token_gets_no_event_before_the_next_sweep(plane: ServedApp) -> None:
+    user = plane.account()
+    with plane.socket(user) as socket:
+        plane.advance(3601)
+        fresh = plane.control.sessions.keyring.access_token(user.id, "user", plane.control.clock())
+        plane.http.post("/api/messages", json={"content": "/help"}, headers={"Authorization": f"Bearer {fresh}"})
+        with pytest.raises(ConnectionClosed):
+            socket.recv(PATIENCE)
+    assert socket.close_code == 4001
