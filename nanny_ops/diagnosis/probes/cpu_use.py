@@ -64,6 +64,8 @@ class JobCopies:
     oldest_pid: int
     oldest_age: Seconds
     spacing: Seconds
+    #: The youngest is no older than twice the spacing.
+    continuing: bool
     script: bool
     cron_runs: int
     cron_file: str
@@ -163,12 +165,14 @@ def job_copies(survey: Survey) -> Iterator[JobCopies]:
         program = copies[0].program
         path = program.split()[-1] if " " in program else copies[0].command
         starters = [next((a.pid for a in _ancestors(survey, c) if a.name.lower() in _CRON), 0) for c in copies]
+        spacing = statistics.median_low(b.started - a.started for a, b in itertools.pairwise(copies))
         yield JobCopies(
             program=program,
             copies=len(copies),
             oldest_pid=copies[0].pid,
             oldest_age=kernel_uptime(survey) - copies[0].started,
-            spacing=statistics.median_low(b.started - a.started for a, b in itertools.pairwise(copies)),
+            spacing=spacing,
+            continuing=kernel_uptime(survey) - copies[-1].started <= 2 * spacing,
             script=" " in program,
             cron_runs=len({copy.session for copy, starter in zip(copies, starters, strict=True) if starter}),
             cron_file=next((name for name, text in crontabs.files().items() if "/" in path and path in text), ""),

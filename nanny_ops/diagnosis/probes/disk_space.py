@@ -10,7 +10,7 @@ from posixpath import dirname
 
 from nanny_ops.diagnosis.measure import Bytes, Probe, Share, ratio
 from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, is_below, mount_of, mounts, statfs
-from nanny_ops.diagnosis.sources.process_table import identify, open_files
+from nanny_ops.diagnosis.sources.process_table import ALL, identify, open_files
 from nanny_ops.diagnosis.sources.proxmox_api import storages
 from nanny_ops.diagnosis.sources.recent_logs import logged, path_in
 from nanny_ops.diagnosis.survey import Output, Pending, Survey, optional
@@ -32,6 +32,8 @@ class DiskSpace:
     used: Share
     inodes_used: Share
     growth: Bytes | None = None
+    #: The growth as a share of what was available.
+    filling: Share | None = None
     largest: str = ""
     largest_size: Bytes | None = None
     unexplained: Share | None = None
@@ -61,7 +63,7 @@ def disk_space(survey: Survey) -> Iterator[DiskSpace]:
             measured.append((mount, output, space))
     measured.sort(key=lambda entry: -max(entry[2].used, entry[2].inodes_used))
     for mount, output, space in measured[:MAX_SEARCHED]:
-        searches = [_find_largest, _find_deleted] if space.used >= CROWDED else []
+        searches = [_find_largest, _find_deleted, _find_mapped] if space.used >= CROWDED else []
         searches += [_find_crowded] if space.inodes_used >= CROWDED else []
         for search in (*searches, _find_error):
             with suppress(Pending):  # the searches share their steps
@@ -69,6 +71,7 @@ def disk_space(survey: Survey) -> Iterator[DiskSpace]:
         with suppress(Pending):
             if searches and (later := survey.run(output.command, reading=2)).ok:
                 space.growth = space.available - _space(mount, later).available
+                space.filling = ratio(space.growth, space.available)
     kernels = survey.run("ls -d /boot/vmlinuz-*").findall("^/boot/")
     for _, _, space in measured:
         space.kernels = len(kernels) if is_below(space.mount, "/boot") else None
@@ -155,6 +158,21 @@ def _find_deleted(survey: Survey, space: DiskSpace) -> None:
         space.holder, space.unit = identify(survey, pid)
         space.deleted_size = sum(size for size, _ in by_inode.values())
         space.deleted_share = ratio(space.deleted_size, space.size)
+
+
+def _find_mapped(survey: Survey, space: DiskSpace) -> None:
+    """Explain invisible data by deleted files that are mapped into memory, for which no descriptor need be open."""
+    if not space.unexplained or space.unexplained < 0.05:
+        return
+    output = survey.run(f"grep -s -H ' (deleted)$' {ALL}/maps | grep -v -E ' /(memfd:|SYSV|dev/)' | head -n 400")
+    mappings = output.findall(r"^/proc/(\d+)/maps:(\w+)-(\w+) \S+ \S+ \S+ \d+ +(/.*) \(deleted\)$")
+    own = [(int(end, 16) - int(start, 16), path, int(pid)) for pid, start, end, path in mappings]
+    size, path, pid = max((entry for entry in own if _holds(survey, space, entry[1])), default=(0, "", 0))
+    # A mapping can be larger than its file.
+    size = min(size, int(space.unexplained * space.size))
+    if size > 2 * (space.deleted_size or 0):
+        space.deleted_file, space.deleted_size, space.deleted_share = path, size, ratio(size, space.size)
+        space.holder, space.unit = identify(survey, pid)
 
 
 def _find_crowded(survey: Survey, space: DiskSpace) -> None:

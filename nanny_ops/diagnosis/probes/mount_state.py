@@ -111,19 +111,22 @@ def access(survey: Survey) -> Iterator[Access]:
     paths = list(dict.fromkeys([*list(denied)[:MAX_PATHS], *named[:2], *shares[: 2 * MAX_PATHS]]))
     # A file that could not be created does not exist: its directory decides.
     outputs = [survey.run(f"stat -L -c '%u %g %a %n' {shlex.join([p, p.rpartition('/')[0] or '/'])}") for p in paths]
+    errors: dict[tuple[str, str, str, str], list[str]] = {}
     for path, output in zip(paths, outputs, strict=True):
-        for owner, group, mode, existing in output.findall(r"^(\d+) (\d+) ([0-7]+) (/.*)$")[:1]:
-            group_writes = int(group) != OVERFLOW_ID and int(mode, 8) & 0o020
-            yield Access(
-                path=existing,
-                owner=int(owner),
-                mode=mode,
-                unmapped=bool(root_id) and int(owner) == OVERFLOW_ID and not group_writes,
-                world_writable=bool(int(mode, 8) & 0o002),
-                root_id=root_id,
-                denials=len(denied.get(path, [])),
-                error=denied.get(path, [""])[0],
-            )
+        for attributes in output.findall(r"^(\d+) (\d+) ([0-7]+) (/.*)$")[:1]:
+            errors.setdefault(attributes, []).extend(denied.get(path, []))
+    for (owner, group, mode, existing), lines in errors.items():
+        group_writes = int(group) != OVERFLOW_ID and int(mode, 8) & 0o020
+        yield Access(
+            path=existing,
+            owner=int(owner),
+            mode=mode,
+            unmapped=bool(root_id) and int(owner) == OVERFLOW_ID and not group_writes,
+            world_writable=bool(int(mode, 8) & 0o002),
+            root_id=root_id,
+            denials=len(lines),
+            error=lines[0] if lines else "",
+        )
 
 
 PROBES = (

@@ -8,7 +8,7 @@ from nanny_ops.diagnosis.measure import Probe, Share, ratio
 from nanny_ops.diagnosis.sources import socket_table as sockets
 from nanny_ops.diagnosis.sources.control_groups import by_name
 from nanny_ops.diagnosis.sources.counters import read_files
-from nanny_ops.diagnosis.sources.process_table import descriptor_counts, identify, processes
+from nanny_ops.diagnosis.sources.process_table import descriptor_counts, identify, lasting, processes
 from nanny_ops.diagnosis.sources.recent_logs import last_logged
 from nanny_ops.diagnosis.sources.unit_table import is_named, upgrade_of
 from nanny_ops.diagnosis.survey import Output, Survey, optional
@@ -31,6 +31,8 @@ class Listener:
     selected: bool = True
     local_clients: int = 0
     queue: int = 0
+    #: No process of its program used the CPU between the readings.
+    idle: bool = False
     overflows: int = 0
     new_overflows: int = 0
     upgrade: str = ""
@@ -94,6 +96,7 @@ def _listener(survey: Survey, port: int) -> Listener:
             p.count for p in sockets.peers(survey) if p.port == port and (p.state == sockets.ESTABLISHED or p.count > 5)
         ),
         queue=min(sum(socket.queue for socket in bound), sum(later)),
+        idle=process is not None and all(a.cpu == b.cpu for a, b in lasting(survey) if b.name == process.name),
         upgrade=upgrade_of(survey, names[0])[0] if names else "",
     )
 

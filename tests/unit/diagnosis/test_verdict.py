@@ -2,6 +2,7 @@
 
 from nanny_ops.diagnosis import verdict
 from nanny_ops.diagnosis.rule import load_rules
+from nanny_ops.diagnosis.verdict import evaluate, unconfirmed
 
 
 def match(name: str, margin: int = 2, **values: str) -> verdict.Verdict:
@@ -31,3 +32,9 @@ def test_a_tentative_match_is_confirmed_by_a_measure_an_effect_or_the_question()
     assert verdict.unconfirmed([port, match("gateway-unreachable")], lambda _: False) == []
     assert verdict.unconfirmed([port], lambda _: True) == []
     assert verdict.unconfirmed([match("mounted-read-only", error="Read-only file system")], lambda _: False) == []
+
+
+def test_slower_growth_is_a_leak_only_for_a_question_about_memory() -> None:
+    rules = [rule for rule in load_rules() if rule.name == "memory-leak"]
+    [slow] = evaluate(rules, {"memory": [{"growing_share": 0.15, "time_left": 1200}]})
+    assert (slow.margin, unconfirmed([slow], lambda _: False), unconfirmed([slow], lambda _: True)) == (0, [slow], [])
