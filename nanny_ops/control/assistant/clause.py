@@ -27,6 +27,7 @@ _REWRITES = {
     r"\b(what|how|where|who|there|that)'?s\b": r"\1 is",
     r"'(?:s|re|ve|d|ll|m)\b": "",
     r"\bvirtual machine": "vm",
+    r"\bneither (.{1,80}?),? nor\b": r"no \1 and no",
     r"\bnon[- ](?=\w)": "not ",
     r"\b(?:please|pls|kindly|(?<!to )go ahead and)\b": "",
     r"\bone (?=node|host|core|cpu|day|week|month|hour)": "1 ",
@@ -136,6 +137,12 @@ class Reader:
         # A guest that is only excluded does not make "all containers" mean hosts as well.
         selecting = text if "targets" in clause.arguments else text.replace("GUEST", "NAME")
         clause.arguments |= intent.arguments(clause.intent, text) | quantities(text) | _selectors(selecting)
+        if (
+            len(clause.arguments.get("tags", ())) > 1
+            and search("both GROUP and GROUP", text)
+            and search("tagged|tags", text)
+        ):
+            self._keep_fully_tagged(clause)
         times = " ".join(found[0].strip() for found in start_time.PARTS.finditer(text))
         clause.unknown = [word for word in clause.unknown if word not in times.split()]
         if times or search("now|immediately|asap", text):
@@ -180,11 +187,17 @@ class Reader:
                 if (guest.scope, guest.node) == (target.scope, target.node):
                     clause.add("exclude", guest.ref)
 
+    def _keep_fully_tagged(self, clause: Clause) -> None:
+        """Exclude the targets that have only some of the clause's tags."""
+        wanted = set(clause.arguments["tags"])
+        partly = [item.ref for item in self._view.targets if wanted & set(item.tags) and wanted - set(item.tags)]
+        clause.arguments["exclude"] = [*clause.arguments.get("exclude", []), *partly]
+
     def _label(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
         """Resolve a word that stands beside "tag", "pool", "cluster", "window" or "storage"."""
         if "window" in {before, after} and word in self._windows:
             return "window", self._windows[word], "WINDOW"
-        if "storage" in {before, after} and word in self._labels["storages"]:
+        if ("storage" in {before, after} or (before, after) == ("is", "on")) and word in self._labels["storages"]:
             return "storages", word, "STORAGE"
         for argument in filter(None, (_LABELS.get(before), _LABELS.get(after))):
             if word in self._labels[argument] or (before in {"tag", "tagged"} and not intent.is_word(word)):

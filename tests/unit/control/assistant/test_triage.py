@@ -48,6 +48,12 @@ which guests have never been scanned? | scan_status | backup legacy
 which containers were scanned? | scan_status | web1 web2 wiki
 are any packages held back? | held_packages | -
 is anything waiting for my approval? | schedule_overview | -
+which guests have neither a backup nor a snapshot? | backup_coverage snapshot_age_audit | web2 wiki
+which guests are tagged both prod and service-web? | inventory_search | web1 web2
+which guests are in the prod group but have no HA? | inventory_search ha_status | web1 web2
+what did the last patch run on web1 change? | patch_history | -
+how full is local-lvm on pve2? | storage_pools | -
+any news? | recent_events | -
 who patched web1? | patch_history | -
 what is being patched right now? | patch_history | -
 is heartbleed an issue for us? | security_updates | web1 web2
