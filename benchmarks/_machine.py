@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import json
 import os
-import shutil
 import socket
 import ssl
 import tempfile
@@ -16,6 +15,7 @@ from urllib.parse import urlsplit
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from release.archive import unpack
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
 from tests.machines.tls_door import TlsDoor
@@ -57,7 +57,7 @@ def machine_with_agent(port: int, token: str, pve: dict[str, str]) -> Iterator[S
         image = machine_image(cache_dir(dict(os.environ)), "trixie")
         machine = stack.enter_context(SystemdMachine(image, place / "machine"))
         door = stack.enter_context(TlsDoor(machine.host_address, lambda: port))
-        shutil.unpack_archive(house, place / "house", filter="data")
+        unpack(house, place / "house")
         machine.put(place / "house", "/root/house")
         machine.must("/root/house/install.sh", "--service", timeout=180)
         settings = {"url": door.url, "ca_file": "/etc/nanny-ops/ca.pem"}

@@ -3,11 +3,11 @@
 import hashlib
 import json
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
 from nanny_ops.lab.image import must
+from release.archive import unpack
 from release.source import ROOT
 
 #: Its path relative to the repository, a wheelhouse or an installation.
@@ -23,8 +23,7 @@ def lay_out(target: Path, source: Path = ROOT / PLACE) -> None:
     with tempfile.TemporaryDirectory(prefix="nanny-collection-") as scratch:
         clean = ["env", f"--chdir={source}", f"ANSIBLE_HOME={scratch}/home", "LC_ALL=C.UTF-8"]
         must([*clean, str(galaxy), "collection", "build", "--output-path", scratch], _BUILD_DEADLINE)
-        with tarfile.open(next(Path(scratch).glob("nanny-ops-*.tar.gz"))) as built:
-            built.extractall(target, filter="data")
+        unpack(next(Path(scratch).glob("nanny-ops-*.tar.gz")), target)
     _put_in_order(target)
 
 

@@ -2,7 +2,6 @@
 
 import io
 import os
-import shutil
 import time
 import zipfile
 from collections.abc import Callable, Iterator
@@ -16,6 +15,7 @@ import pytest
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from release.archive import unpack
 from release.wheel import MACHINES, Wheel, architecture
 from release.wheelhouse import build, manifest, pack, requirements
 from tests.integration.control.conftest import make_server, sign_in
@@ -34,7 +34,7 @@ POLICY = 'operations = ["patch", "update"]\n'
 
 def broken(house: Path, folder: Path) -> Path:
     """Return a wheelhouse like another whose agent ends at each start."""
-    shutil.unpack_archive(house, folder, filter="data")
+    unpack(house, folder)
     own = next((folder / "wheels").glob("nanny_ops-*.whl"))
     out = io.BytesIO()
     with zipfile.ZipFile(own) as old, zipfile.ZipFile(out, "w") as new:
@@ -119,7 +119,7 @@ def site(tmp_path_factory: pytest.TempPathFactory, houses: dict[str, Path]) -> I
 
 def install(machine: SystemdMachine, house: Path, door: TlsDoor, admin: httpx.Client, folder: Path) -> str:
     """Install and register as a person does, and return the agent's id."""
-    shutil.unpack_archive(house, folder, filter="data")
+    unpack(house, folder)
     machine.put(folder, "/root/house")
     machine.must("/root/house/install.sh", "--service", timeout=180)
     token = admin.post("/api/enrollment-tokens", json={"name": "node"}).json()["token"]

@@ -1,7 +1,6 @@
 """The wheelhouse on machines without internet and without venv's own pip: one file makes a service."""
 
 import os
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from nanny_ops.lab.file_tree import differences, snapshot
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from release.archive import unpack
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import PACKAGING, build
 from tests.machines.conftest import need_machines
@@ -29,7 +29,7 @@ PYTHON = ("/usr/lib/python3", "/usr/local/lib/python3")
 @pytest.fixture(scope="module")
 def house(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheelhouse")
-    shutil.unpack_archive(build(VERSION, EPOCH, place, MACHINES[architecture()]), place / "house", filter="data")
+    unpack(build(VERSION, EPOCH, place, MACHINES[architecture()]), place / "house")
     return place / "house"
 
 

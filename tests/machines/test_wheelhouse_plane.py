@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -12,6 +11,7 @@ import pytest
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from release.archive import unpack
 from release.product import CONTROL_PLANE
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
@@ -77,7 +77,7 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
     need_machines()
     place = tmp_path_factory.mktemp("plane")
     built = build(VERSION, EPOCH, place, MACHINES[architecture()], product=CONTROL_PLANE)
-    shutil.unpack_archive(built, place / "house", filter="data")
+    unpack(built, place / "house")
     with SystemdMachine(machine_image(cache_dir(dict(os.environ)), SUITES[0]), place / "machine") as machine:
         machine.put(place / "house", "/root/house")
         machine.must("/root/house/install.sh", "--service", timeout=300)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from release.archive import unpack
 from release.collection import PLACE
 from release.product import AGENT
 from release.wheel import MACHINES, PYTHONS, architecture
@@ -44,7 +45,7 @@ print(json.dumps([[str(path) for path in found.parent.glob("*[!a].yml")], enviro
 def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheelhouse")
     built = build(VERSION, EPOCH, place, MACHINES[architecture()], product=PRODUCT)
-    shutil.unpack_archive(built, place / "house", filter="data")
+    unpack(built, place / "house")
     return place / "house"
 
 

@@ -1,7 +1,6 @@
 """Orders and playbook runs of an earlier release can still be followed, from the start or from a position of theirs."""
 
 import asyncio
-import tarfile
 from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
@@ -14,6 +13,7 @@ from nanny_ops.control.services.watch import Message, Reader
 from nanny_ops.control.store import schema
 from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.control.store.output import Outputs
+from release.archive import unpack
 
 #: Database and outputs that a control plane of release ad1c663 left behind, and an instant shortly after.
 RECORDED = Path(__file__).parents[3] / "recorded" / "plane-0020.tar.xz"
@@ -22,8 +22,7 @@ THEN = datetime(2026, 12, 18, 16, 10, tzinfo=UTC)
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    with tarfile.open(RECORDED) as archive:
-        archive.extractall(tmp_path, filter="data")
+    unpack(RECORDED, tmp_path)
     return tmp_path
 
 

@@ -1,7 +1,6 @@
 """Playbook runs of release 0.1.0 become orders, on SQLite and on PostgreSQL."""
 
 import json
-import tarfile
 from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
@@ -16,6 +15,7 @@ from nanny_ops.control.services.playbook import KIND
 from nanny_ops.control.store import operation, playbook_run, schema
 from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.control.store.tables import operations
+from release.archive import unpack
 from tests.unit.control.conftest import emptied
 from tests.unit.control.services.test_playbook_run import OK
 from tests.unit.control.store.test_order_events import RECORDED, THEN
@@ -32,8 +32,7 @@ RUNNING = {
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
 def released(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Database]:
     """Return the recorded database with the second run, or a copy of its rows in PostgreSQL."""
-    with tarfile.open(RECORDED) as archive:
-        archive.extractall(tmp_path, filter="data")
+    unpack(RECORDED, tmp_path)
     database, tables = Database(sqlite_url(tmp_path)), MetaData()
     with database.engine.begin() as connection:
         tables.reflect(connection, only=["playbook_runs", "operations", "events"])
