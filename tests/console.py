@@ -1,14 +1,19 @@
 """The console in Chromium: ``from tests.console import chromium, open_console``."""
 
+import base64
 import contextlib
+import html
+import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
+from nanny_ops.control.web.router import router
 from tests.browser import PATIENCE, chromium
 from tests.integration.control.conftest import PASSWORD
 
@@ -18,6 +23,14 @@ OpenConsole = Callable[..., Page]
 WIDE, PHONE = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
 SCREENSHOTS = Path(__file__).parent.parent / ".cache" / "screenshots"
 RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
+#: Rules whose result depends on colors, on sizes, or on what only a phone shows.
+LAYOUT_RULES = [
+    "color-contrast", "link-in-text-block", "target-size", "scrollable-region-focusable", "button-name", "link-name",
+]  # fmt: skip
+NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in|{path:path})$"
+#: Addresses of pages, and those that :func:`check_page` has seen in this process.
+PAGES = [route for route in router.routes if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
+CHECKED: set[str] = set()
 
 
 def sign_in(page: Page, email: str, password: str) -> None:
@@ -60,21 +73,45 @@ def fits(page: Page) -> bool:
 
 def check_page(page: Page, name: str) -> None:
     """Save screenshots in light and dark, wide and on a phone; run axe in each color scheme and each width."""
-    found = []
+    found, session = [], page.context.new_cdp_session(page)
+    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
+    CHECKED.add(route_of(page.url))
     for size, scheme in (("phone", "light"), ("phone", "dark"), ("wide", "dark"), ("wide", "light")):
         page.set_viewport_size(WIDE if size == "wide" else PHONE)
         page.emulate_media(color_scheme=scheme)
-        page.screenshot(path=SCREENSHOTS / f"{name}-{size}-{scheme}.png", full_page=True, caret="initial")
+        area = session.send("Page.getLayoutMetrics")["cssContentSize"]
+        area |= {"height": min(area["height"], 2000), "scale": 1}
+        options = {"clip": area, "captureBeyondViewport": True, "optimizeForSpeed": True}
+        taken = session.send("Page.captureScreenshot", options)
+        (SCREENSHOTS / f"{name}-{size}-{scheme}.png").write_bytes(base64.b64decode(taken["data"]))
         found += [] if fits(page) else [f"{size}: the page is wider than the screen"]
         if (size, scheme) in {("phone", "dark"), ("wide", "light")}:
-            found += [f"{size}, {scheme}: {violation}" for violation in violations(page)]
+            found += [f"{size}, {scheme}: {violation}" for violation in violations(page, size == "phone")]
     assert not found, "\n".join([name, *found])
 
 
-def violations(page: Page) -> list[str]:
+def violations(page: Page, layout_only: bool = False) -> list[str]:
     """Return what axe finds."""
     if not page.evaluate("() => 'axe' in window"):
         page.evaluate(Axe().axe_script)
-    options = {"runOnly": RULES, "resultTypes": ["violations"], "preload": False}
+    options = {"runOnly": LAYOUT_RULES if layout_only else RULES, "resultTypes": ["violations"], "preload": False}
     found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
     return [f"{rule['id']}: {node['html']} {node['failureSummary']}" for rule in found for node in rule["nodes"][:2]]
+
+
+def route_of(url: str) -> str:
+    """Return the pattern of a page's address; empty for anything else."""
+    return next((route.path for route in PAGES if route.path_regex.match(urlsplit(url).path)), "")
+
+
+def crawl(page: Page) -> dict[str, str]:
+    """Follow links from the overview without running a script; return the first address of each pattern."""
+    found, waiting = {"/console": "/console"}, ["/console"]
+    while waiting:
+        answer = page.request.get(path := waiting.pop(0))
+        assert answer.ok, path
+        for link in map(html.unescape, re.findall(r'href="(/[^"]*)"', answer.text())):
+            if (route := route_of(link)) and route not in found:
+                found[route] = link
+                waiting.append(link)
+    return found

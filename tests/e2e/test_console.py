@@ -1,19 +1,24 @@
 """The tasks of an admin in Chromium, on the demo's fleet with its real agents and containers."""
 
+import hashlib
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from playwright.sync_api import Page, expect
 
-from nanny_ops.control.web.navigation import ENTRIES
+from nanny_ops.control.services.signing import Signer
 from nanny_ops.lab import demo_tour, lxc
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.demo import EMAIL, Demo, running
-from tests.console import OpenConsole, check_page, chromium, open_console, sign_in, violations
+from nanny_ops.protocol.clock import now
+from nanny_ops.protocol.signature import script_message
+from tests.console import CHECKED, OpenConsole, check_page, chromium, crawl, open_console, sign_in, violations
 from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
+from tests.integration.control.conftest import PASSWORD
 
 __all__ = ["chromium", "open_console"]
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
@@ -23,6 +28,17 @@ GATED = Deb(
     "1.2-1",
     scripts={"postinst": "#!/bin/sh\necho '<b>migrating</b>'\nuntil [ -e /srv/go ]; do sleep 0.2; done\n"},
 )
+MARKUP = "<img src=x onerror=x()>\"'"
+NOTE = """
+- name: Note
+  hosts: localhost
+  connection: local
+  gather_facts: false
+  tasks:
+    - name: Write a note
+      ansible.builtin.copy: {content: "{{ count }}", dest: "{{ where }}", mode: "0600"}
+"""
+NOTE_META = "argument_specs: {Note: {options: {count: {type: int}, where: {type: path, required: true}}}}"
 
 
 @pytest.fixture(scope="module")
@@ -30,9 +46,12 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
     """The demo, with a model that proposes a patch, and without scans of the nodes: they are this machine."""
     if missing := lxc.missing():
         pytest.skip(" ".join(missing))
+    playbooks = tmp_path_factory.mktemp("playbooks")
+    (playbooks / "note.yml").write_text(NOTE)
+    (playbooks / "note.meta.yml").write_text(NOTE_META)
     with serve_model(resolution(actions=[{"action": "patch"}])) as model:
         settings = {"NANNY_LLM_PROVIDER": "openai", "NANNY_LLM_BASE_URL": model.url, "NANNY_LLM_MODEL": "scripted"}
-        settings |= {"NANNY_RATE_LIMITS": "off", "NANNY_SURVEY_HOURS": "0"}
+        settings |= {"NANNY_RATE_LIMITS": "off", "NANNY_SURVEY_HOURS": "0", "NANNY_PLAYBOOK_DIR": str(playbooks)}
         with running(tmp_path_factory.mktemp("demo"), 0, settings) as started:
             assert "db1" in demo_tour.prepare(started.stage.http, started.lab)
             yield started
@@ -94,6 +113,18 @@ def test_see_what_needs_attention(demo: Demo, page: Page) -> None:
 def test_find_a_guest_and_send_the_address(demo: Demo, page: Page, open_console: OpenConsole) -> None:
     page.goto("/console/guests")
     check_page(page, "guests")
+    for label, value, names in (
+        ("Cluster", "labcluster", None),
+        ("Distribution", "debian", None),
+        ("Node", "pve2", ["db1", "queue1", "build1", "db-vm1"]),
+        ("Status", "running", ["db1", "db-vm1"]),
+        ("Tag", "queue", []),
+    ):
+        page.get_by_label(label, exact=True).select_option(value)
+        expect(page).to_have_url(re.compile(f"{label.lower()}={value}"))
+        if names is not None:
+            expect(page.locator("tbody th a")).to_have_text(names)
+    press(page, "Clear filter", "link")
     page.get_by_label("Find").press_sequentially("web")
     expect(page.locator("tbody th a")).to_have_text(["web1", "web-vm1"])
     page.get_by_label("Updates", exact=True).select_option("unknown")
@@ -187,6 +218,20 @@ def test_ask_why_and_approve_the_action(demo: Demo, page: Page) -> None:
     assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
 
 
+def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole) -> None:
+    page = open_console(demo.stage.url, EMAIL, demo.stage.password, java_script_enabled=False)
+    page.goto("/console/schedules")
+    press(page, "Add a schedule", "link")
+    page.get_by_label("Type").select_option("qemu")
+    page.get_by_label("Action").select_option("dry-run")
+    submit(page, "Preview", {"Name": "machines", "Tags": "web", "Start": f"{(now().hour + 12) % 24:02}:00"})
+    expect(page.locator("#preview")).to_contain_text("web-vm1")
+    press(page, "Add schedule")
+    expect(page.locator("#schedule")).to_contain_text("Virtual machines with tag web")
+    press(page, "Delete")
+    expect(page.locator("#schedules tbody th a")).to_have_text(["containers"])
+
+
 def test_see_the_calendar_and_steer_a_rollout(page: Page) -> None:
     page.goto("/console/schedules")
     expect(page.locator("#calendar")).to_be_visible()
@@ -201,30 +246,131 @@ def test_see_the_calendar_and_steer_a_rollout(page: Page) -> None:
         press(page, "Approve this plan")
     expect(page.locator("#rollout-state")).to_contain_text("baking")
     press(page, "Pause")
+    expect(page.locator("#rings [aria-current]")).to_contain_text("paused")
     check_page(page, "rings")
     press(page, "Halt")
     press(page, "Overview", "link")
     expect(page.locator("#attention")).to_contain_text("Rollout security-updates is halted")
 
 
-def test_administer_and_read_the_audit_log(page: Page) -> None:
-    for path, button, fields in (
-        ("users", "Add user", {"E-mail": "new@example.com", "Password": "a long pass phrase"}),
-        ("tokens", "Create token", {"Name": "monitoring"}),
-        ("scripts", "Add script", {"Script name": "cleanup", "Or its content": "#!/bin/sh\n"}),
-        ("settings", "Save patching", {"patch_node_limit": "2"}),
-    ):
-        page.goto(f"/console/{path}")
-        for label, value in fields.items():
-            page.get_by_label(label, exact=True).fill(value)
-        press(page, button)
-    press(page, "Audit log", "link")
-    for words in ("new@example.com", "monitoring", "cleanup", "patch_node_limit"):
-        expect(page.locator("#entries")).to_contain_text(words)
-    assert [entry.url for entry in ENTRIES if not page.request.get(entry.url).ok] == []
+@pytest.fixture
+def second_team(demo: Demo) -> Iterator[None]:
+    """Make forms ask for the team."""
+    made = demo.stage.http.post("/api/teams", json={"name": "second"}).raise_for_status().json()
+    yield
+    demo.stage.http.delete(f"/api/teams/{made['id']}").raise_for_status()
 
 
-@pytest.mark.parametrize("name", ["nodes", "agents", "events", "orders", "batches", "investigations", "search"])
-def test_lists_are_accessible(page: Page, name: str) -> None:
-    assert page.goto(f"/console/{name}").ok
-    assert violations(page) == []
+def submit(page: Page, button: str, fields: dict[str, str] | None = None) -> None:
+    for label, value in (fields or {}).items():
+        page.get_by_label(label, exact=True).fill(value)
+    if page.get_by_role("option", name="Choose…").count():
+        for team in page.get_by_label("Team", exact=True).all():
+            team.select_option(label="default")
+    press(page, button)
+
+
+@pytest.mark.usefixtures("second_team")
+def test_users_and_the_audit_log(demo: Demo, page: Page, open_console: OpenConsole) -> None:
+    page.goto("/console/users")
+    submit(page, "Add user", {"E-mail": EMAIL, "Name": MARKUP, "Password": PASSWORD})
+    expect(page.get_by_role("alert")).to_contain_text("already")
+    submit(page, "Add user", {"E-mail": "new@example.com", "Password": PASSWORD})
+    expect(page.get_by_role("row", name="new@example.com")).to_contain_text(MARKUP)
+    check_page(page, "users")
+    page.get_by_role("link", name="new@example.com").click()
+    page.get_by_label("Role", exact=True).select_option("operator")
+    submit(page, "Set role")
+
+    theirs = open_console(demo.stage.url, "new@example.com")
+    theirs.goto("/console/account")
+    submit(
+        theirs,
+        "Change password",
+        {"Current password": PASSWORD, "New password": "another phrase", "Repeat it": "another phrase"},
+    )
+    expect(theirs.get_by_role("main")).to_contain_text(re.compile("Password changed.*operator in default", re.DOTALL))
+    submit(page, "Disable")
+    assert theirs.request.get("/api/auth/me").status == 403
+    submit(page, "Delete")
+
+    page.goto("/console/audit")
+    check_page(page, "audit")
+    submit(page, "Filter", {"Actor": EMAIL, "Action": "user.remove"})
+    expect(page.locator("#entries tbody tr")).to_have_text([re.compile("new@example")])
+
+
+@pytest.mark.usefixtures("second_team")
+def test_tokens(demo: Demo, page: Page) -> None:
+    page.goto("/console/tokens")
+    submit(page, "Create token", {"Name": MARKUP})
+    secret = page.get_by_label("Secret").input_value()
+    assert demo.stage.http.get("/api/auth/me", headers={"Authorization": f"Bearer {secret}"}).status_code == 200
+    with page.expect_navigation():
+        page.get_by_role("link", name="Done").click()
+    assert secret not in page.content()
+    check_page(page, "tokens")
+    submit(page, "Revoke")
+    assert demo.stage.http.get("/api/auth/me", headers={"Authorization": f"Bearer {secret}"}).status_code == 401
+
+
+@pytest.mark.usefixtures("second_team")
+def test_scripts_and_signatures(page: Page) -> None:
+    key, content = Signer(Ed25519PrivateKey.generate()), f"#!/bin/sh\n# {MARKUP}\n"
+    page.goto("/console/scripts")
+    submit(page, "Add key", {"Key name": "safe", "Public key": f"{key.key_id} {key.public_key}"})
+    check_page(page, "scripts")
+    submit(page, "Add script", {"Script name": "mine", "Or its content": content})
+    expect(page.get_by_label("Content of the script")).to_have_text(content)
+    submit(page, "Add for safe", {"Or paste a signature": key.sign(b"something else")})
+    expect(page.get_by_role("alert")).to_be_visible()
+    check_page(page, "script")
+    message = script_message(
+        page.locator("#version code").first.inner_text(), hashlib.sha256(content.encode()).hexdigest()
+    )
+    submit(page, "Add for safe", {"Or paste a signature": key.sign(message)})
+    expect(page.locator("#version")).to_contain_text("safe")
+    page.goto("/console/scripts")
+    submit(page, "Retire")
+    expect(page.get_by_role("row", name="mine")).not_to_contain_text("safe")
+
+
+def test_a_playbook_is_checked_and_then_run(page: Page, tmp_path: Path) -> None:
+    page.goto("/console/playbooks")
+    page.get_by_role("link", name="note", exact=True).click()
+    submit(page, "Check", {"count": "many", "where": str(tmp_path / "note")})
+    expect(page.get_by_role("alert")).to_contain_text("whole number")
+    check_page(page, "playbook")
+    submit(page, "Check", {"count": "3"})
+    expect(page.get_by_role("button", name="Run as checked")).to_be_visible()
+    assert not (tmp_path / "note").exists()
+    submit(page, "Run as checked")
+    expect(page.locator("#summary .badge")).to_have_text("ok")
+    expect(page.get_by_role("row", name="Write a note")).to_contain_text("changed")
+    assert (tmp_path / "note").read_text() == "3"
+    check_page(page, "playbook-run")
+
+
+def test_a_colleague_sees_a_changed_setting(demo: Demo, page: Page, open_console: OpenConsole) -> None:
+    colleague = open_console(demo.stage.url, EMAIL, demo.stage.password)
+    limit = "Patches at a time per node"
+    colleague.goto("/console/settings")
+    page.goto("/console/settings")
+    expect(page.get_by_label("Check for updates every")).to_be_disabled()
+    submit(page, "Save patching", {limit: "0"})
+    expect(page.get_by_label(limit)).to_have_attribute("aria-invalid", "true")
+    submit(page, "Save patching", {limit: "2"})
+    assert [
+        row["value"] for row in demo.stage.http.get("/api/settings").json() if row["name"] == "patch_node_limit"
+    ] == [2]
+    expect(colleague.get_by_label(limit)).to_have_value("2")
+    submit(page, "Switch off")
+    assert page.request.get("/api/llm-cache/stats").json()["cache_enabled"] is False
+    check_page(page, "settings")
+
+
+def test_all_other_pages_are_accessible(page: Page) -> None:
+    for route, path in crawl(page).items():
+        if route not in CHECKED:
+            page.goto(path)
+            assert violations(page) == [], path

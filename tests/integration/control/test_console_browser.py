@@ -7,12 +7,21 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nanny_ops.protocol.clock import now
-from tests.console import PHONE, SCREENSHOTS, WIDE, OpenConsole, chromium, fits, open_console, violations
+from tests.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, chromium, crawl, fits, open_console, violations
 from tests.console_site import HOSTILE, MARKUP, Reporter
-from tests.integration.control.conftest import STRANGER, Server, email, enrol_by, make_server, sign_in
+from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
 
 __all__ = ["chromium", "open_console"]
 pytestmark = pytest.mark.timeout(300)
+#: Pages that the test of hostile texts has no object for, and those that show no such text.
+NOT_FILLED = {"/console/chat/runs/{run_id}", "/console/maintenances/{order_id}", "/console/playbook-runs/{run_id}"}
+WITHOUT_TEXTS = {
+    "/device",
+    *(
+        f"/console/{name}"
+        for name in ("account", "batches", "new-schedule", "playbooks", "playbooks/{name}", "search", "settings")
+    ),
+}
 
 
 @pytest.fixture(scope="module")
@@ -135,35 +144,68 @@ def test_signing_out_on_a_phone_empties_the_other_tab(plane: Server, open_consol
     expect(other.locator("h1")).to_have_text("Sign in")
 
 
-def hostile_pages(plane: Server) -> list[str]:
-    """Fill another team with hostile texts, and return the pages that show them."""
+def fill_fleet(api: httpx.Client, reporter: Reporter, agent_id: str) -> list[str]:
+    """Report and order with hostile texts; return orders whose pages differ from the first that a link leads to."""
     name = HOSTILE[:255]
-    with sign_in(plane, STRANGER) as api, (agent := enrol_by(plane, api, name)).client:
-        reporter = Reporter(agent.client, name, MARKUP)
-        reporter.report(now(), 2, HOSTILE, quorate=0)
-        batch = api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
-        good, bad = (target["operation_id"] for target in batch["targets"])
-        report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
-        reporter.finish(good, name, output=HOSTILE, report=report | {"system": {"id": name, "name": name}})
-        reporter.finish(bad, success=False, outcome="script_failed", reason=HOSTILE[:4096])
-        asked = api.post("/api/investigations", json={"agent_id": agent.id, "issue": HOSTILE[:2000]}).json()
-        found = [f"{noun}/{api.get(f'/api/proxmox/{noun}').json()['items'][0]['id']}" for noun in ("guests", "nodes")]
-    found += [f"orders/{key}" for key in (good, bad, asked["id"])] + [f"batches/{batch['id']}", f"agents/{agent.id}"]
-    return [*found, "", "guests", "nodes", "agents", "orders", "events", "investigations"]
+    reporter.report(now(), 2, HOSTILE, quorate=0)
+    batch = api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
+    good, bad = (target["operation_id"] for target in batch["targets"])
+    report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
+    reporter.finish(good, name, output=HOSTILE, report=report | {"system": {"id": name, "name": name}})
+    reporter.finish(bad, success=False, outcome="script_failed", reason=HOSTILE[:4096])
+    api.post("/api/investigations", json={"agent_id": agent_id, "issue": HOSTILE[:2000]}).raise_for_status()
+    return [f"/console/orders/{key}" for key in (good, bad)]
+
+
+def fill_definitions(api: httpx.Client) -> None:
+    """Put hostile texts into what people define."""
+    text, name = HOSTILE[:255], "a" + MARKUP.replace("/", "").replace("\u202e", "")[:63]
+    terms = {"policy": {"mode": "apply"}, "select": {"kinds": ["lxc"]}, "exclude": {"tags": [text[1:]]}, "approvers": 1}
+    for noun, body in {
+        "package-exceptions": {"package": "nginx", "reason": text},
+        "windows": {"name": name, "at": "2045-01-07T08:00", "duration_seconds": 60},
+        "schedules": {"name": name, "description": text, "window": name, **terms},
+        "rollouts": {"name": name, "rings": [{"name": name, "percent": 50}], **terms},
+        "scripts": {"name": "mine", "description": text, "content": f"#!/bin/sh\n# {HOSTILE}\n"},
+        "tokens": {"name": name, "scopes": ["read"]},
+        "users": {
+            "email": "a@example.com",
+            "name": name,
+            "role": "viewer",
+            "password": PASSWORD,
+            "team_id": "team-other",
+        },
+    }.items():
+        answer = api.post(f"/api/{noun}", json=body)
+        assert answer.is_success, answer.text
+
+
+def flaws(page: Page, path: str) -> Iterator[str]:
+    """Yield what hostile texts have done to a page."""
+    if "&lt;img id=injected" not in page.goto(path).text():
+        yield "the text cannot be read without JavaScript"
+    if "\u202e" in page.locator("main").inner_text():
+        yield "it reverses its neighbors"
+    if page.evaluate("() => 'ran' in window || 'injected' in window"):
+        yield "it became markup"
+    for size in (PHONE, WIDE):
+        page.set_viewport_size(size)
+        if not fits(page):
+            yield f"wider than {size['width']}"
 
 
 def test_hostile_texts_change_no_page_even_without_the_csp(plane: Server, open_console: OpenConsole) -> None:
+    with sign_in(plane, "admin") as admin:
+        user = admin.get("/api/users", params={"email": email(STRANGER)}).json()["items"][0]
+        admin.patch(f"/api/users/{user['id']}", json={"role": "admin", "team_id": "team-other"}).raise_for_status()
+    with sign_in(plane, STRANGER) as api, (agent := enrol_by(plane, api, HOSTILE[:255])).client:
+        orders = fill_fleet(api, Reporter(agent.client, HOSTILE[:255], MARKUP), agent.id)
+        fill_definitions(api)
     page = open_console(plane.url, email(STRANGER), bypass_csp=True)
-    for path in hostile_pages(plane):
-        assert page.goto(f"/console/{path}").ok, path
-        text = page.locator("main").inner_text()
-        assert (MARKUP[:14] in text, "\u202e" in text) == (True, False), path
-        assert not page.evaluate("() => 'ran' in window || 'injected' in window"), path
-        for size in (PHONE, WIDE):
-            page.set_viewport_size(size)
-            assert fits(page), (path, size)
-        if path.startswith("guests"):
-            page.screenshot(path=SCREENSHOTS / f"hostile-{'list' if path == 'guests' else 'guest'}.png")
+    found = crawl(page)
+    paths = [*(path for route, path in found.items() if route not in WITHOUT_TEXTS), *orders]
+    unreached = {route.path for route in PAGES} - found.keys() - NOT_FILLED
+    assert [*unreached, *(f"{path}: {flaw}" for path in paths for flaw in flaws(page, path))] == []
     page.keyboard.press("Control+k")
     page.keyboard.type("img")
     expect(page.locator("[role=option]").first).to_contain_text("<img id=injected")
