@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.diagnosis.rule import load_rules
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import PROGRAM
@@ -30,7 +31,12 @@ exec {pct} "$@"
 def site(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     """One agent, whose container has a full file system."""
     folder, node = tmp_path_factory.mktemp("investigation") / "site", lab.nodes[0]
-    made = Site(lab, folder, [node], agent_settings={"PATH": f"{folder}:{node.bin_dir}:{os.environ['PATH']}"})
+    # Most of an investigation's time goes to the lab's pvesh, so the control plane gets only the rules for disks.
+    rules = tmp_path_factory.mktemp("rules")
+    unused = (f"[{rule.name}]\nenabled = false\n" for rule in load_rules() if rule.probe != "disk_space")
+    (rules / "off.toml").write_text("".join(unused))
+    path = f"{folder}:{node.bin_dir}:{os.environ['PATH']}"
+    made = Site(lab, folder, [node], plane_settings={"NANNY_RULE_DIR": str(rules)}, agent_settings={"PATH": path})
     (folder / "pct").write_text(GATED_PCT.format(folder=folder, pct=node.bin_dir / "pct"))
     (folder / "pct").chmod(0o755)
     with contextlib.ExitStack() as stack:
@@ -49,14 +55,13 @@ def site(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 @pytest.fixture
 def model(site: Site) -> Iterator[ModelServer]:
-    """A model that proposes a patch; the control plane uses it from its next start."""
+    """A model that proposes a patch; the control plane uses it from its next start, so its test comes last."""
     usual = site.server.env
     with serve_model(resolution(actions=[{"action": "patch"}])) as made:
         settings = {"NANNY_LLM_PROVIDER": "openai", "NANNY_LLM_BASE_URL": made.url, "NANNY_LLM_MODEL": "scripted"}
         site.server.env = usual | settings
         yield made
     site.server.env = usual
-    kill_and_start_plane(site)
 
 
 def kill_and_start_plane(site: Site) -> None:

@@ -5,22 +5,32 @@ from dataclasses import replace
 
 import pytest
 
-from benchmarks._diagnose.scenario import grade, load_scenarios
-from benchmarks._diagnose.trial import run_trial
+from benchmarks._diagnose.investigator import by_rules
+from benchmarks._diagnose.scenario import Scenario, grade, load_scenarios
+from benchmarks._diagnose.site import Node, site
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from tests.machines.conftest import need_machines
 
 
-@pytest.mark.machine
-@pytest.mark.timeout(300)
-@pytest.mark.parametrize("name", ["deleted-log", "broken-by-upgrade", "backups-on-unmounted-target"])
-def test_the_cause_is_found(name: str) -> None:
-    need_machines()
-    scenario = load_scenarios()[name]
-    trial = run_trial(scenario, machine_image(cache_dir(dict(os.environ)), "bookworm"))
-    assert trial.diagnosis, trial.error
+def check(node: Node, scenario: Scenario) -> None:
+    node.take_pct_execs()
+    with by_rules(node, scenario) as investigate:
+        diagnosis = investigate()
     # The node shares this host's CPUs and disk, which can add true causes in any order.
-    verdicts = [grade(scenario, replace(trial.diagnosis, causes=[cause])) for cause in trial.diagnosis.causes]
-    assert "right" in verdicts, trial.diagnosis
-    assert (trial.pct_execs > 0) == (scenario.target == "container")
+    assert "right" in [grade(scenario, replace(diagnosis, causes=[cause])) for cause in diagnosis.causes], diagnosis
+    assert (node.take_pct_execs() > 0) == (scenario.target == "container")
+
+
+@pytest.mark.machine
+@pytest.mark.timeout(400)
+def test_the_causes_are_found_in_a_container_and_on_its_node() -> None:
+    """One node for all; the service comes first, since a full disk would explain its failure."""
+    need_machines()
+    scenarios = load_scenarios()
+    with site(scenarios["broken-by-upgrade"], machine_image(cache_dir(dict(os.environ)), "bookworm")) as node:
+        check(node, scenarios["broken-by-upgrade"])
+        node.must("mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", "/mnt")
+        for scenario in (scenarios["deleted-log"], scenarios["backups-on-unmounted-target"]):
+            node.script(f"{scenario.setup}\n{scenario.proof}", scenario.target)
+            check(node, scenario)
