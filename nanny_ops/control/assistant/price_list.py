@@ -57,7 +57,8 @@ class PriceList:
                 if {"cpu_cores", "memory"} <= (sizes := normalised(option)).keys():
                     shape = Shape(hourly_rate(option), sizes["cpu_cores"], sizes["memory"], option.id, option.name)
                     self._shapes[option.team_id, option.type].append(shape)
-        taken = {item.name for item in (*view.nodes.values(), *view.storages)} if compute else set()
+        storages = view.storages if any(option.type == "storage" for option in self.options) else []
+        taken = {item.name for item in (*view.nodes.values(), *storages)} if compute else set()
         self._defaults = {
             key: min((option for name, option in options.items() if name not in taken), default=None)
             for key, options in self._by_type.items()

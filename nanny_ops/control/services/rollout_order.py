@@ -42,7 +42,8 @@ def draft(
         )
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
-    return replace(made, request=made.request | spec)
+    made.request.update(spec)  # a copy of the order for each target slows a large plan
+    return made
 
 
 def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
