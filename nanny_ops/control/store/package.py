@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from sqlalchemy import Integer, Select, case, cast, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, Integer, Select, case, cast, delete, func, insert, select, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox_tables import guests
@@ -123,7 +123,7 @@ def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
     An existing guest is included even if only a revoked agent reported it, since it may still have the package.
     """
     columns = ("name", "installed", "candidate", "security", "target", "agent_id", "operation_id", "seen_at")
-    chosen = packages.c.team_id.in_(teams)
+    chosen: ColumnElement[bool] = packages.c.team_id.in_(teams)
     for column in ("name", "target", "agent_id", "security"):
         if (value := getattr(wanted, column)) is not None:
             chosen &= packages.c[column] == value

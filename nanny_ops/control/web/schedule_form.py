@@ -11,6 +11,7 @@ from nanny_ops.control.api import window as window_api
 from nanny_ops.control.services import patch_option, selection
 from nanny_ops.control.services import schedule as schedules
 from nanny_ops.control.services import window as windows
+from nanny_ops.control.services.schedule_run import SCHEDULES
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.web import terms
 from nanny_ops.control.web.form import FormState
@@ -75,7 +76,7 @@ async def add_schedule(visit: AsVisit) -> Response:
         return visit.render("schedule_form.html", preview=request, window=window, runs=runs, chosen=chosen)
 
     def write(tx: Tx) -> str:
-        schedules.SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)
+        SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)
         windows.create(tx, who, window, control.clock())
         return schedules.create(tx, who, request, control.clock()).id
 

@@ -32,9 +32,14 @@ def console(fleet: TestClient) -> TestClient:
     return client
 
 
+def csrf_of(client: TestClient, page: str) -> str:
+    """Return the CSRF token of a page."""
+    return re.search(r'name="csrf-token" content="(\w+)"', client.get(page).text)[1]
+
+
 def submit(client: TestClient, page: str, action: str, /, **fields: Any) -> Any:
     """Send a form of a page."""
-    token = re.search(r'name="csrf-token" content="(\w+)"', client.get(page).text)[1]
+    token = fields.get("csrf") or csrf_of(client, page)
     return client.post(action, data={"csrf": token, "_page": page, "_form": action, **fields})
 
 

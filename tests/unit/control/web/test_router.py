@@ -7,7 +7,7 @@ from fastapi.routing import iter_route_contexts
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.web.router import router
-from tests.unit.control.web.conftest import submit
+from tests.unit.control.web.conftest import csrf_of, submit
 
 PUBLIC = ("/console/sign-in", "/console/static")
 
@@ -30,6 +30,7 @@ def test_each_change_needs_the_csrf_token(console: TestClient) -> None:
 @pytest.mark.parametrize("value", ["x", "%00", "9" * 40, "%ED%A0%80"])
 def test_bad_input_is_answered_with_a_page(console: TestClient, value: str) -> None:
     answers = [console.get(f"{path}?offset={value}") for path in addresses("GET", value) if path != "/console/live"]
-    answers += [submit(console, "/device", path) for path in addresses("POST", value) if "sign-out" not in path]
+    token, changes = csrf_of(console, "/device"), [path for path in addresses("POST", value) if "sign-out" not in path]
+    answers += [submit(console, "/device", path, csrf=token) for path in changes]
     assert all(answer.status_code < 500 for answer in answers)
     assert [answer.url.path for answer in answers if answer.is_error and 'role="alert"' not in answer.text] == []
