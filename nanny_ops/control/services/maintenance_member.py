@@ -61,8 +61,10 @@ def _read_fleet(run: MaintenanceRun) -> Availability:
     team_id = run.operation.team_id
     fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, placed=False, maintenances=False)
     for other in store.open_of_team(run.tx, team_id):
+        if other.id == run.operation.id or not (other.result or {})["scope"]:
+            continue
         progress = store.progress_of(other)
-        for node in (node for node in progress.nodes if node.drained and other.id != run.operation.id):
+        for node in (node for node in progress.nodes if node.drained):
             down = [guest for guest in node.guests if guest.kind == "lxc" or guest.method == "stay"]
             for place in (progress.scope, upkeep.host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):
                 fleet.reserve(place, "drain")

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 import msgspec
-from sqlalchemy import select
+from sqlalchemy import bindparam, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
@@ -15,6 +15,8 @@ from nanny_ops.protocol.operation import OPEN
 KIND = operations.c.kind == "maintenance"
 #: Earlier migrations of a node that its estimate is based on.
 HISTORY = 6
+_OPEN = select(operations).where(operations.c.team_id == bindparam("team"), KIND, operations.c.status.in_(OPEN))
+_SCOPES = _OPEN.with_only_columns(operations.c.id, operations.c.result["scope"].as_string().label("scope"))
 
 
 @dataclass(kw_only=True)
@@ -42,13 +44,12 @@ def progress_of(operation: Operation) -> Progress:
 
 def open_of_team(tx: Tx, team_id: str) -> list[Operation]:
     """Return a team's maintenances that have not ended."""
-    chosen = (operations.c.team_id == team_id) & KIND & operations.c.status.in_(OPEN)
-    return [Operation(**row._mapping) for row in tx.connection.execute(select(operations).where(chosen))]
+    return [Operation(**row._mapping) for row in tx.connection.execute(_OPEN, {"team": team_id})]
 
 
 def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
     """Return the clusters and standalone agents in which a maintenance, other than ``without``, holds a node."""
-    return {(found.result or {})["scope"] for found in open_of_team(tx, team_id) if found.id != without} - {""}
+    return {row.scope for row in tx.connection.execute(_SCOPES, {"team": team_id}) if row.id != without} - {""}
 
 
 def last_of_schedule(tx: Tx, schedule_id: str) -> Operation | None:

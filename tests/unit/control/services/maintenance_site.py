@@ -26,6 +26,7 @@ class Nodes(SimulatedFleet):
     def __init__(self, database: Database, now: datetime) -> None:
         super().__init__(database, now)
         self.cluster, self.key = SimulatedCluster(list(HOMES.values()), dict(HOMES)), ""
+        self.others: list[SimulatedCluster] = []
         self.add_cluster("main", self.cluster.nodes, {"web1": "", "web2": "", "web3": ""})
         for name in self.cluster.nodes:
             self.machines[name].reboot_required = True
@@ -35,7 +36,8 @@ class Nodes(SimulatedFleet):
             super().finish(tx, job)
             return
         node = job.machine.name
-        result = replace(self.cluster.answer(node, job.order.request), claim="c")
+        cluster = next((other for other in self.others if node in other.nodes), self.cluster)
+        result = replace(cluster.answer(node, job.order.request), claim="c")
         order.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
 
     def patch(self, *names: str, schedule_id: str = "", **fields: Any) -> None:

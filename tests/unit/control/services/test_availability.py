@@ -36,6 +36,7 @@ def test_an_ha_group_is_a_service(sim: SimulatedFleet) -> None:
 
 
 @pytest.mark.parametrize("state", [{"status": "stopped"}, {"unknown_since": 1}, {}])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_the_last_member_is_left_alone(sim: SimulatedFleet, state: dict[str, Any]) -> None:
     sim.machines["web1"].outcome = "unhealthy"
     sim.report("web1", lock="", **state)

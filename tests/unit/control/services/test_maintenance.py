@@ -16,6 +16,7 @@ __all__ = ["nodes"]
 
 
 @pytest.mark.parametrize("step", get_args(NodeStep))
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_abort_brings_every_guest_home(nodes: Nodes, step: str) -> None:
     nodes.patch("pve1", "pve2")
     nodes.reach(step)

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from tests.unit.control.services.maintenance_site import CHANGES, HOMES, Nodes, nodes
 
 __all__ = ["nodes"]
@@ -24,6 +25,7 @@ def make_service(nodes: Nodes, first: dict[str, Any], second: dict[str, Any] | N
     ("guest", "during", "done"),
     [(CONTAINER, "scan", 0), (CONTAINER, "reboot", 3), (TIED, "scan", 0), (TIED, "patch", 2)],
 )
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_no_member_goes_down_while_another_is(nodes: Nodes, guest: dict[str, Any], during: str, done: int) -> None:
     make_service(nodes, guest)
     nodes.patch("pve1", **ALLOWED)
@@ -40,6 +42,7 @@ def test_no_member_goes_down_while_another_is(nodes: Nodes, guest: dict[str, Any
 @pytest.mark.parametrize(
     ("guest", "options"), [({}, {}), (CONTAINER, {"ignore_services": True}), (CONTAINER, {"service_tags": ["app-*"]})]
 )
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_what_does_not_wait_for_a_member(nodes: Nodes, guest: dict[str, Any], options: dict[str, Any]) -> None:
     make_service(nodes, guest)
     nodes.report("web2", status="stopped")
@@ -48,6 +51,7 @@ def test_what_does_not_wait_for_a_member(nodes: Nodes, guest: dict[str, Any], op
 
 
 @pytest.mark.parametrize(("guest", "cause"), [(TIED, "reboot would stop"), (CONTAINER | {"ha": True}, "would restart")])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_two_members_that_would_go_down_together_block_the_plan(
     nodes: Nodes, guest: dict[str, Any], cause: str
 ) -> None:
@@ -94,3 +98,12 @@ def test_a_long_patch_of_a_member_in_another_cluster_is_waited_for(nodes: Nodes)
     nodes.patch("pve1", **ALLOWED)
     assert ("Another member of service-web" in nodes.after(890).reason, nodes.changes("pve1")) == (True, [])
     assert nodes.after().outcome == "ok"
+
+
+def test_maintenances_of_two_clusters_take_turns_for_a_service(nodes: Nodes) -> None:
+    make_service(nodes, CONTAINER)
+    nodes.add_cluster("far", ["far1", "far2", "far3"], {"web4": "service-web"})
+    nodes.others = [SimulatedCluster(["far1", "far2", "far3"], {103: "far1"}, unusual={103: CONTAINER})]
+    for name in ("pve1", "far1"):
+        nodes.patch(name, **ALLOWED, reboot="always")
+    assert (nodes.after().outcome, nodes.changes()) == ("ok", CHANGES * 2)

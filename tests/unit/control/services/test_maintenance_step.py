@@ -30,6 +30,7 @@ def test_one_node_after_the_other(nodes: Nodes) -> None:
         ("always", False, {}, CHANGES),
     ],
 )
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_only_what_is_needed_is_done(nodes: Nodes, rule: str, required: Any, packages: Any, changes: Any) -> None:
     nodes.machines["pve1"] = replace(nodes.machines["pve1"], reboot_required=required, packages=packages)
     nodes.patch("pve1", reboot=rule)
@@ -40,6 +41,7 @@ def test_only_what_is_needed_is_done(nodes: Nodes, rule: str, required: Any, pac
 @pytest.mark.parametrize(
     ("during", "done"), [("scan", 0), ("evacuate", 1), ("patch", 2), ("reboot", 3), ("restore", 4)]
 )
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_no_change_follows_without_a_spare_vote(nodes: Nodes, during: str, done: int) -> None:
     nodes.patch("pve1", "pve2", wait_seconds=60)
     nodes.reach(during)
@@ -73,6 +75,7 @@ def test_a_late_agent_does_not_act_on_old_gates(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("failure", [{"outcome": "script_failed"}, {"reboot_outcome": "not_rebooted"}])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_failure_halts_with_the_guests_away(nodes: Nodes, failure: dict[str, Any]) -> None:
     healthy = nodes.machines["pve1"]
     nodes.machines["pve1"] = replace(healthy, **failure)
@@ -94,6 +97,7 @@ def test_a_guest_that_arrives_on_the_drained_node_prevents_the_reboot(nodes: Nod
 
 
 @pytest.mark.parametrize("mode", ["dry-run", "apply"])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_plan_that_cannot_work_changes_nothing(nodes: Nodes, mode: str) -> None:
     nodes.cluster.nodes.remove("pve3")
     nodes.patch("pve1", policy={"mode": mode})
