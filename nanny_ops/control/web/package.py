@@ -6,10 +6,13 @@ from fastapi import Query, Response
 
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.services import package as service
+from nanny_ops.control.services import upkeep
+from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import package as store
+from nanny_ops.control.store.database import Tx
 from nanny_ops.control.web import shared_read
 from nanny_ops.control.web.guest import all_guests
-from nanny_ops.control.web.page import AsVisit, make_router
+from nanny_ops.control.web.page import AsVisit, Visit, make_router
 
 router = make_router()
 Name = Annotated[str, Query(max_length=255)]
@@ -22,7 +25,13 @@ async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: b
     found = [row for row in pending if q.strip().casefold() in row.name.casefold() and (row.security or not security)]
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
     unknown = sum(entry.updates == "unknown" for entry in await all_guests(visit))
-    return visit.render("package_list.html", listed=listed, q=q, security=security, unknown=unknown)
+    hosts = await shared_read.read(visit, "unknown hosts", lambda tx: _count_unknown_hosts(tx, visit))
+    return visit.render("package_list.html", listed=listed, q=q, security=security, unknown=unknown, hosts=hosts)
+
+
+def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
+    active = [agent for agent in agents.page(tx, visit.who.teams, upkeep.EVERY, 0)[0] if agent.status != "revoked"]
+    return sum(found.state == "unknown" for found in upkeep.assess(tx, active, (), (), visit.now).values())
 
 
 @router.get("/updates/package")
