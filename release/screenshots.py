@@ -55,6 +55,8 @@ def _tour(page: Page) -> None:
     _save(page, "investigation", "#cause-1")
     _press(page, "Overview")
     _save(page, "overview")
+    _press(page, "Updates")
+    _save(page, "updates")
     _press(page, "Schedules")
     _save(page, "calendar")
     page.emulate_media(color_scheme="dark")
