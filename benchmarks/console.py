@@ -84,6 +84,23 @@ def updates(page: Page, plane: Plane) -> list[Figure]:
     ]
 
 
+def colleague(page: Page, plane: Plane) -> Figure:
+    """Let another session add tokens, which only the audit log tells of: the slowest way to a page."""
+    page.goto(f"{plane.url}/console/tokens")
+    page.get_by_text("Live", exact=True).wait_for()
+    delays = []
+    with httpx.Client(base_url=plane.url, timeout=60) as http:
+        token = http.post("/api/auth/login", json={"email": EMAIL, "password": plane.password}).json()["access_token"]
+        http.cookies.clear()
+        http.headers["Authorization"] = f"Bearer {token}"
+        for turn in range(10):
+            began = time.perf_counter()
+            http.post("/api/tokens", json={"name": f"added-{turn}", "scopes": ["read"]}).raise_for_status()
+            page.evaluate(AWAIT_TEXT, f"added-{turn}")
+            delays.append(time.perf_counter() - began)
+    return Figure("a colleague's change, slowest", max(delays), "s", 2)
+
+
 def at_rest(http: httpx.Client, plane: Plane, consoles: int) -> float:
     """Return the percent of a core, while each console has a stream and fetches one of the two largest pages."""
     with contextlib.ExitStack() as stack:
@@ -105,6 +122,7 @@ def main() -> int:
     with control_plane(fill) as plane, httpx.Client(base_url=plane.url, timeout=60) as http:
         http.post("/console/sign-in", data={"email": EMAIL, "password": plane.password})
         figures = first_byte(http, plane, "guests", GUESTS, 100)
+        figures += first_byte(http, plane, "guests by updates", f"{GUESTS}?updates=security")
         figures += first_byte(http, plane, "overview", "/console")
         figures.append(Figure("at rest, no console", at_rest(http, plane, 0), "% of a core"))
         figures.append(Figure(f"at rest, {CONSOLES} consoles", at_rest(http, plane, CONSOLES), "% of a core", 5))
@@ -114,6 +132,7 @@ def main() -> int:
                 [{"name": name, "value": value, "url": plane.url} for name, value in http.cookies.items()]
             )
             figures += updates(page, plane)
+            figures.append(colleague(page, plane))
     return show(figures, arguments.json)
 
 
