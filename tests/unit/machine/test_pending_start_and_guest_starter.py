@@ -94,7 +94,7 @@ def test_what_is_gone_or_never_starts_is_given_up(tmp_path: Path, monkeypatch: p
 def test_an_order_at_work_on_it_goes_first(tmp_path: Path) -> None:
     stage = Stage(tmp_path, GuestNode(running=False))
     with target_lock.for_job(tmp_path / "jobs", "op-2", 101):
-        stage.starter._see_to(pending_start.listing(stage.folder)[0])
+        stage.starter._handle(pending_start.listing(stage.folder)[0])
     assert stage.programs.orders == []
 
 
@@ -111,7 +111,7 @@ def test_waiting_for_it_keeps_no_order_away(tmp_path: Path) -> None:
     for node in (GuestNode(), GuestNode(running=False, lock="backup"), GuestNode(running=False, quorate=False)):
         stage = Stage(tmp_path, node)
         node.before = order
-        stage.starter._see_to(pending_start.listing(stage.folder)[0])
+        stage.starter._handle(pending_start.listing(stage.folder)[0])
         assert (refused, [one.vmid for one in pending_start.listing(stage.folder)]) == ([], [101])
 
 
