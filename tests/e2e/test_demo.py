@@ -1,6 +1,9 @@
-"""``./run demo --once`` ends well, and leaves nothing behind."""
+"""``./run demo`` patches a container, takes the README's commands, and leaves nothing behind."""
 
 import os
+import re
+import shlex
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -8,28 +11,67 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.lab import lxc
+from nanny_ops.lab.demo import EMAIL
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import until
+from tests.house.tree import ROOT
 
+pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
 #: The whole environment, but nothing that would point the demo at another control plane.
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
+DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "18700"]
 
 
-def play(*options: str, **environ: str) -> "subprocess.CompletedProcess[str]":
-    argv = [sys.executable, "-m", "nanny_ops.lab.demo", "--once", "--port", "18700", *options]
-    return subprocess.run(argv, capture_output=True, text=True, timeout=280, env={**ENVIRON, **environ}, check=False)
-
-
-@pytest.mark.lxc
-@pytest.mark.timeout(300)
-def test_the_demo_shows_a_dry_run_and_an_apply_in_a_real_container(tmp_path: Path) -> None:
+@pytest.fixture(autouse=True)
+def _containers() -> None:
     if missing := lxc.missing():
         pytest.skip(" ".join(missing))
-    done = play(TMPDIR=str(tmp_path))
-    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
+
+
+def run(argv: list[str], stdin: str = "", **environ: str) -> "subprocess.CompletedProcess[str]":
+    env = ENVIRON | environ
+    done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=280, env=env, check=False)
+    assert done.returncode == 0, f"{argv}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
+    return done
+
+
+def assert_nothing_left(folder: Path) -> None:
+    assert list(folder.iterdir()) == []
+    # The fork server notices within a second that its folder is gone.
+    until(lambda: not processes_naming(str(folder)), "nothing of it runs", 20)
+
+
+def first_commands() -> list[list[str]]:
+    block = (ROOT / "README.md").read_text().partition("## First commands")[2].split("```")[1]
+    return [shlex.split(line, comments=True) for line in block.splitlines()[1:]]
+
+
+def test_the_demo_shows_a_dry_run_and_an_apply_in_a_real_container(tmp_path: Path) -> None:
+    done = run([*DEMO, "--once"], TMPDIR=str(tmp_path))
     assert "real containers 101" in done.stdout
-    assert done.stderr.count("completed ok") == 2  # what moves goes to stderr, results to stdout
+    assert done.stderr.count("completed ok") == 2  # progress goes to stderr, results to stdout
     assert "nanny-demo-tls" in done.stdout
-    assert list(tmp_path.iterdir()) == []
-    # What forks supervisors sees within a second that its folder is gone.
-    until(lambda: not processes_naming(str(tmp_path)), "nothing of it runs", 20)
+    assert_nothing_left(tmp_path)
+
+
+def test_the_first_commands_of_the_readme_work_in_the_demo(tmp_path: Path) -> None:
+    home, log = tmp_path / "demo", tmp_path / "log"
+    home.mkdir()
+    with log.open("w") as output:
+        demo = subprocess.Popen(DEMO, stdout=output, stderr=output, env=ENVIRON | {"TMPDIR": str(home)})
+    try:
+        until(lambda: "  password  " in log.read_text() or demo.poll() is not None, "the demo is up", 280)
+        shown = re.search(r"address +(\S+)/console.*password +(\S+)", log.read_text(), re.DOTALL)
+        assert shown, log.read_text()[-3000:]
+        path = f"{Path(sys.executable).parent}:{ENVIRON['PATH']}"
+        shell = {"NANNY_URL": shown[1], "XDG_CONFIG_HOME": str(tmp_path), "PATH": path}
+        run(["nanny-ops", "login", "--email", EMAIL, "--password-stdin"], shown[2], **shell)
+        outputs = [run(argv, **shell).stdout for argv in first_commands()]
+        assert len(outputs) >= 5
+        assert all(outputs)
+        assert "forbidden" not in run(["nanny-ops", "guest", "list"], **shell).stdout
+    finally:
+        demo.send_signal(signal.SIGTERM)
+        code = demo.wait(100)
+    assert code == 0
+    assert_nothing_left(home)
