@@ -29,7 +29,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.machine import fork_client, launcher
 from nanny_ops.machine.perform_job import perform_job
 from nanny_ops.machine.plan import HookScript, Plan
-from nanny_ops.machine.verbs import JobPhase, LookJob, ScriptJob, StartScript
+from nanny_ops.machine.verbs import GetJob, JobPhase, ScriptJob, StartJob
 from nanny_ops.protocol.probe import Probe
 
 CONTAINERS, AT_ONCE = 50, 8
@@ -84,10 +84,10 @@ def run_job(folder: Path, vmid: int, turn: int, kind: Kind) -> None:
         plan=kind.plan,
     )
     place, ends = folder / "jobs", time.monotonic() + LONG
-    state = perform_job(StartScript(job=order), jobs_dir=place)
+    state = perform_job(StartJob(job=order), jobs_dir=place)
     while state.phase is JobPhase.RUNNING and time.monotonic() < ends:
         time.sleep(LOOK)
-        state = perform_job(LookJob(job_id=order.job_id), jobs_dir=place)
+        state = perform_job(GetJob(job_id=order.job_id), jobs_dir=place)
     assert state.result is not None, f"{order.job_id}: {state.phase}"
     assert state.result.outcome == "ok", state.result.reason
 
