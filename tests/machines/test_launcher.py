@@ -111,10 +111,11 @@ def test_the_helper_restarts_a_service_and_checks_that_it_stays_up(node: AgentNo
 
 
 #: Runs its second argument as the helper runs a program outside its own sandbox.
-ERRAND = """
+UNSANDBOXED = """
 import sys
-from nanny_ops.machine.launcher import errand
-done = errand()(["sh", "-c", sys.argv[1], "sh", "${HOME}"], timeout=30, env={"PATH": "/usr/bin:/bin"})
+from nanny_ops.machine.launcher import unsandboxed_runner
+run = unsandboxed_runner()
+done = run(["sh", "-c", sys.argv[1], "sh", "${HOME}"], timeout=30, env={"PATH": "/usr/bin:/bin"})
 sys.stdout.buffer.write(done.stdout)
 sys.exit(done.exit_code)
 """
@@ -123,7 +124,7 @@ sys.exit(done.exit_code)
 def test_systemd_replaces_no_variable_of_a_command(node: AgentNode) -> None:
     """Else a shell's text that ends a job in a container would look for no process at all."""
     script = 'word=left; printf "%s|" "${word}" "$word" "$1" "${missing:-default}" $((6 * 7)) \'$$\''
-    done = node.machine.run([PYTHON, "-c", ERRAND, script])
+    done = node.machine.run([PYTHON, "-c", UNSANDBOXED, script])
     assert (done.exit_code, done.stdout.decode()) == (0, "left|left|${HOME}|default|42|$$|"), done
 
 
