@@ -1,4 +1,4 @@
-"""The reference of commands is what the programs take, and each exit code is in docs/exit-codes.md."""
+"""The reference of commands is what the programs take, and each exit code is in docs/cli.md."""
 
 import re
 
@@ -9,7 +9,7 @@ from nanny_ops.cli.node_restart import RESTART_EXIT_CODE
 from tests.house import command_reference
 from tests.house.tree import ROOT
 
-PAGE = (ROOT / "docs" / "exit-codes.md").read_text()
+PAGE = (ROOT / "docs" / "cli.md").read_text()
 
 
 def test_the_reference_of_commands_is_up_to_date() -> None:
