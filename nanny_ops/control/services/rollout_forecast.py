@@ -25,6 +25,8 @@ CORE = ("libc6", "glibc", "musl", "systemd", "dbus")
 #: Types of storages on which only qcow2 volumes have snapshots.
 NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
 Entry = tuple[Target, PlannedTarget]
+#: Names of packages that are still worth a filter in the query.
+FEW_PACKAGES = 20
 
 
 class Forecast:
@@ -40,7 +42,7 @@ class Forecast:
         self._wanted: dict[str, bool] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
-        self._seen: dict[str, int] = {}
+        self._seen: dict[str, int] | None = None
         self._storages: dict[tuple[str, str], str] = {}
         self._bodies: dict[int, dict[str, Any]] = {}
         self._vmids: dict[str, list[int]] = {}
@@ -56,7 +58,7 @@ class Forecast:
         place, policy = machine.place, self._terms.policy
         self._enter(place[0])
         known = self._upkeep.get(place) or upkeep.Upkeep(*place, self._team_id)
-        looked_at = known.looked_at or self._seen.get(place[1])
+        looked_at = known.looked_at or self._last_listed(place[1])
         packages = self._packages(machine) if looked_at else None
         reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
         has_history = place in self._estimates.patches
@@ -84,9 +86,15 @@ class Forecast:
 
     def _enter(self, scope: str) -> None:
         if scope != self._scope:
-            self._scope, self._bodies = scope, {}
-            self._pending, self._seen = store.pending(self._tx, self._team_id, scope)
+            self._scope, self._bodies, self._seen = scope, {}, None
+            only = self._terms.policy.only  # a name also matches with an architecture behind it
+            self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
             self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
+
+    def _last_listed(self, target: str) -> int | None:
+        if self._seen is None:
+            self._seen = store.last_listed(self._tx, self._team_id, self._scope)
+        return self._seen.get(target)
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
         policy, guest = self._terms.policy, machine.guest and Tagged(machine.guest.id, machine.guest.tags)

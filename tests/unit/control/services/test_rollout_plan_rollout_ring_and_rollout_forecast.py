@@ -45,6 +45,15 @@ def test_packages_reboots_and_gaps(sim: SimulatedFleet) -> None:
     assert [item.name for item in plan(sim, policy=policy | {"security_only": True}).packages()] == ["openssl"]
 
 
+def test_only_the_named_packages_are_planned(sim: SimulatedFleet) -> None:
+    sim.machines["db"].packages |= {"libc6:i386": "2.0", "libc6-dev": "2.0"}
+    sim.start(policy={"mode": "dry-run"}, select={"names": ["db"]})
+    sim.run()
+    for others in ([], [f"other{number}" for number in range(30)]):
+        found = plan(sim, policy={"mode": "apply", "only": ["libc6", *others]})
+        assert [item.name for item in found.packages()] == ["libc6:i386"]
+
+
 def test_the_hash_follows_the_content_only(sim: SimulatedFleet) -> None:
     digest = plan(sim).hash
     sim.run()
