@@ -147,7 +147,7 @@ def main() -> int:
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument("--quiet", type=int, default=QUIET, metavar="SECONDS", help="how long to watch it idle")
     parser.add_argument(
-        "--keep", type=Path, metavar="DIRECTORY", help="keep the filled database there for the next run"
+        "--keep", type=Path, metavar="DIRECTORY", help="keep the filled database there; it is usable for ten minutes"
     )
     arguments = parser.parse_args()
     with control_plane(written(arguments.keep)) as plane:
