@@ -392,4 +392,4 @@ def test_too_many_streams_that_nobody_claims_are_429(tmp_path: Path) -> None:
 def test_an_idle_stream_is_kept_warm(server: Server, enrol: Enrol) -> None:
     with listening(server, enrol()) as stream:
         assert stream.is_silent(HEARTBEAT + 2)
-        assert stream.comments == 1
+        assert stream.comments in {1, 2}  # all streams share one timer, so the first comes at any moment
