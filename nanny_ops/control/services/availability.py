@@ -4,10 +4,11 @@ A target counts as down while it is patched or rebooted, since packages restart 
 guests down. Unknown counts as down.
 """
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from fnmatch import fnmatchcase
+from fnmatch import translate
 from functools import cached_property
 from typing import Literal
 
@@ -81,7 +82,7 @@ class Availability:
         """
         self._maintenances = maintenances
         self._tx, self._team_id, self._now, self._placed = tx, team_id, now, placed
-        self._patterns = [pattern.lower() for pattern in patterns]
+        self._patterns = [re.compile(translate(pattern.lower())) for pattern in patterns]
         self._scopes: dict[str, Scope] = {}
         self._members: dict[Place, list[Candidate]] = {}
         self._by_service: dict[str, dict[str, list[Candidate]]] = {}
@@ -100,7 +101,7 @@ class Availability:
     def services(self, machine: Candidate) -> list[str]:
         """Return the services of which a target is a member."""
         if machine.place not in self._services:
-            tags = {tag for tag in machine.tags if any(fnmatchcase(tag, pattern) for pattern in self._patterns)}
+            tags = {tag for pattern in self._patterns for tag in machine.tags if pattern.match(tag)}
             groups = self.scope(machine.place[0]).groups.get(machine.target.partition(":")[2], [])
             self._services[machine.place] = sorted(tags.union(HA + group for group in groups))
         return self._services[machine.place]

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
+from functools import lru_cache
 from heapq import heappop, heappush
 from typing import Any, Literal
 
@@ -36,8 +37,8 @@ class Forecast:
         """Read what concerns the whole team."""
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
-        self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._upkeep = upkeep.of_teams(tx, [team_id])
+        self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = package_exception.active(tx, team_id, micros(now))
         self._wanted: dict[str, bool] = {}
         self._scope = ""
@@ -142,7 +143,7 @@ class Forecast:
         return "backup", "No recent backup is known, and the policy names no storage for a new one."
 
     def _snapshot_gap(self, node: str, body: dict[str, Any]) -> str:
-        disks = {key: str(value) for key, value in body.items() if capacity.DISK.fullmatch(key) and value}
+        disks = {key: str(value) for key, value in body.items() if value and _is_disk(key)}
         for key, volume in sorted(disks.items()):
             if key.startswith("unused") or "media=cdrom" in volume:
                 continue
@@ -202,6 +203,11 @@ def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterato
         if (end := max(start, span.start) + length) <= span.end:
             return end
     return None
+
+
+@lru_cache(maxsize=1024)
+def _is_disk(key: str) -> bool:
+    return capacity.DISK.fullmatch(key) is not None
 
 
 def _matches(package: PlannedPackage, patterns: Sequence[str]) -> bool:

@@ -101,12 +101,12 @@ def choose(
     ``places`` narrows them down, since several clusters may have the same VMID.
     """
     ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
-    found = Chosen([], [])
+    found, excludes = Chosen([], []), _asks(unwanted)
     for candidate in _candidates(tx, [team_id], wanted, unwanted):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
         why = _why_not(candidate, wanted, start_stopped=start_stopped)
-        if _asks(unwanted) and _matches_any(candidate, unwanted, less):
+        if excludes and _matches_any(candidate, unwanted, less):
             why = ("excluded", "It matches an exclusion.")
         if why is None:
             found.targets.append(candidate)
