@@ -1,5 +1,6 @@
 """What /proc says a process tree costs."""
 
+import contextlib
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,8 +22,9 @@ def tree(pid: int) -> list[int]:
     """Return the process and all its living descendants."""
     found = [pid]
     for each in found:
-        for task in Path(f"/proc/{each}/task").glob("*/children"):
-            found += [int(child) for child in task.read_text().split()]
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended meanwhile
+            for task in Path(f"/proc/{each}/task").glob("*/children"):
+                found += [int(child) for child in task.read_text().split()]
     return found
 
 

@@ -3,7 +3,6 @@
 A test module takes it by a subclass of :class:`JobContract` with a fixture ``bench``.
 """
 
-import contextlib
 import hashlib
 import time
 from dataclasses import replace
@@ -26,6 +25,7 @@ from nanny_ops.machine.verbs import (
     StartJob,
 )
 from nanny_ops.protocol.signature import encode, script_message
+from tests import processes
 
 KEY = Ed25519PrivateKey.from_private_bytes(b"k" * 32)
 PUBLIC = encode(KEY.public_key().public_bytes_raw())
@@ -86,12 +86,7 @@ def wait(bench: Bench, *phases: JobPhase, job_id: str = "op-1") -> JobState:
 
 def supervisors(directory: Path) -> list[int]:
     """Return the processes of this machine that hold a job's lock open, by which alone a forked one is known."""
-    found = []
-    for link in Path("/proc").glob("[0-9]*/fd/*"):
-        with contextlib.suppress(OSError):
-            if str(link.readlink()) == str(directory / "lock"):
-                found.append(int(link.parts[2]))
-    return found
+    return processes.holders(directory / "lock")
 
 
 def outcome(state: JobState) -> str:

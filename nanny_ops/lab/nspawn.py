@@ -34,8 +34,8 @@ def members(name: str) -> set[int]:
     """Return the processes in a machine's control groups and those below."""
     found: set[int] = set()
     for group in groups(name):
-        for listed in group.rglob("cgroup.procs"):
-            found |= _listed(listed)
+        for directory, _, _ in os.walk(group):  # unlike rglob, it skips a group that disappears meanwhile
+            found |= _listed(Path(directory, "cgroup.procs"))
     return found
 
 

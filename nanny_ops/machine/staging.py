@@ -185,13 +185,13 @@ def _unused(versions: Versions, keep: set[str], processes: Path) -> None:
     """Raise MachineError while something, such as a job, still runs from a version that would be removed."""
     gone = [path.name for path in (versions.prefix / "versions").iterdir() if path.name not in keep]
     marks = [f"{versions.home(name)}/".encode() for name in gone]
-    for file in processes.glob("[0-9]*/cmdline") if marks else ():
+    for process in processes.glob("[0-9]*") if marks else ():
         try:
-            line = file.read_bytes()
+            line = (process / "cmdline").read_bytes()
         except OSError:  # it has ended meanwhile
             continue
         if any(mark in line for mark in marks):
-            raise MachineError(f"Process {file.parent.name} still runs from a version that must be removed.")
+            raise MachineError(f"Process {process.name} still runs from a version that must be removed.")
 
 
 @contextmanager

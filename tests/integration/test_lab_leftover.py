@@ -9,6 +9,7 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.image import cache_dir, lay_image, lift_image
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.lxc import containers_in
+from tests import processes
 from tests.lab_fixtures import need_real_containers
 
 pytestmark = pytest.mark.lxc
@@ -18,13 +19,8 @@ PLAN = LabPlan(nodes=1, guests=2, real=1)
 
 def monitors(prefix: str) -> int:
     """Count the processes that watch over containers whose names begin so."""
-    found = 0
-    for entry in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            found += entry.read_bytes().startswith(b"[lxc monitor]") and prefix.encode() in entry.read_bytes()
-        except (FileNotFoundError, ProcessLookupError):
-            continue
-    return found
+    lines = processes.contents("cmdline").values()
+    return sum(line.startswith(b"[lxc monitor]") and prefix.encode() in line for line in lines)
 
 
 def mounts(home: Path) -> int:

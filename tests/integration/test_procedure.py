@@ -3,7 +3,6 @@
 The API is the lab's; what it does to a container is done by LXC and btrfs.
 """
 
-import contextlib
 import hashlib
 import os
 import signal
@@ -32,7 +31,7 @@ from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.target import Call, Lxc, folder
 from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.protocol.probe import Probe
-from tests import served_page
+from tests import processes, served_page
 from tests.job_contract import supervisors
 from tests.lab_fixtures import need_real_containers
 from tests.served_page import ONE
@@ -388,9 +387,4 @@ def kill(directory: Path, step: str) -> None:
 
 def living(words: str) -> list[int]:
     """Return the processes of this machine and its containers whose command line holds these words."""
-    found = []
-    for entry in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            if words.encode() in (entry / "cmdline").read_bytes():
-                found.append(int(entry.name))
-    return found
+    return [pid for pid, line in processes.contents("cmdline").items() if words.encode() in line]

@@ -52,7 +52,13 @@ def traces(machine: SystemdMachine) -> list[str]:
     left += [line for line in Path("/proc/self/mounts").read_text().splitlines() if machine.name in line]
     links = run(["ip", "-oneline", "link"], timeout=10).stdout.decode()
     left += [line for line in links.splitlines() if machine.name in line]
-    return left + [str(path) for path in Path("/run/systemd/nspawn").rglob("*") if machine.name in path.name]
+    return left + [
+        f"{parent}/{name}"
+        for parent, *kinds in os.walk("/run/systemd/nspawn")
+        for names in kinds
+        for name in names
+        if machine.name in name
+    ]
 
 
 def test_it_is_a_node_with_systemd_and_nothing_failed(machine: SystemdMachine) -> None:

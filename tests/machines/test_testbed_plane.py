@@ -16,6 +16,7 @@ import pytest
 
 from nanny_ops.lab import systemd_machine, testbed_keeper
 from nanny_ops.lab.testbed_keeper import OWNER, Process
+from tests import processes
 from tests.machines.conftest import need_machines
 
 # The first one may have to make the images.
@@ -44,8 +45,7 @@ def start(directory: Path, plan: bytes, environ: Mapping[str, str] = os.environ)
 def left(home: str) -> list[str]:
     """Return what there still is of a yard: its directory, mounts below it, processes that name it."""
     mounts = [line for line in Path("/proc/self/mounts").read_text().splitlines() if home in line]
-    lines = {path: path.read_bytes() for path in Path("/proc").glob("[0-9]*/cmdline") if path.exists()}
-    named = [str(path) for path, line in lines.items() if home.encode() in line]
+    named = [f"process {pid}" for pid, line in processes.contents("cmdline").items() if home.encode() in line]
     return [home] * Path(home).exists() + mounts + named
 
 

@@ -118,9 +118,19 @@ def surplus(directory: Path, keep: int) -> list[Path]:
 def _members(data_dir: Path) -> Iterator[tuple[str, Path]]:
     for name in KEPT:
         path = data_dir / name
-        for file in [path] if path.is_file() else sorted(path.rglob("*")):
+        for file in [path] if path.is_file() else _files_below(path):
             if file.is_file() and not file.is_symlink():
                 yield DATA + str(file.relative_to(data_dir)), file
+
+
+def _files_below(directory: Path) -> list[Path]:
+    """Return the files below a directory, without those of directories that retention deletes meanwhile."""
+
+    def fail(error: OSError) -> None:
+        if not isinstance(error, FileNotFoundError):
+            raise error
+
+    return sorted(Path(parent, name) for parent, _, names in os.walk(directory, onerror=fail) for name in names)
 
 
 def _add(tar: tarfile.TarFile, name: str, file: Path) -> str:
