@@ -15,7 +15,7 @@ import nanny_ops
 from nanny_ops.agent import lock, offline_schedule, spool
 from nanny_ops.agent import static_token as static_tokens
 from nanny_ops.agent.backoff import STREAM_CAP, STREAM_FIRST, delay
-from nanny_ops.agent.client import Answer, ApiClient
+from nanny_ops.agent.client import Answer, ApiClient, make_tls_context
 from nanny_ops.agent.collectors import COLLECTORS, Collector
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.enrollment import PATH as AUTH_PATH
@@ -31,7 +31,6 @@ from nanny_ops.agent.settings import CREDENTIAL_STORE, Settings, static_token
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.static_token import StaticToken
 from nanny_ops.agent.subscription import PROXMOX, Notes
-from nanny_ops.agent.tls import make_context
 from nanny_ops.agent.trial import ProcessInfo, watch
 from nanny_ops.agent.trust import Trust
 from nanny_ops.agent.watchdog import Heartbeats, feed
@@ -86,7 +85,7 @@ class Dependencies:
 def make_client(settings: Settings, dependencies: Dependencies) -> ApiClient:
     """Return an unauthenticated client for the control plane. Raises SettingsError."""
     try:
-        context = make_context(settings.ca_file, settings.pin_sha256) if settings.url.startswith("https:") else None
+        context = make_tls_context(settings.ca_file, settings.pin_sha256) if settings.url.startswith("https:") else None
     except OSError as error:  # an SSLError is one, too
         named = f"NANNY_AGENT_CA_FILE (ca_file): {settings.ca_file} cannot be used: {error.strerror or error}"
         raise SettingsError(f"{named}; copy the control plane's /etc/nanny-ops/tls/ca.pem there.") from error

@@ -1,7 +1,9 @@
-"""The agent's HTTP client for the control plane."""
+"""The agent's HTTP client for the control plane, and its TLS context."""
 
 import asyncio
 import contextlib
+import hashlib
+import hmac
 import logging
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -15,6 +17,7 @@ import msgspec
 from nanny_ops.agent import backoff
 from nanny_ops.agent.settings import is_loopback
 from nanny_ops.errors import AgentRevoked, ForeignHost, IdentityRefused, RateLimited, Rejected, TooLarge, Unreachable
+from nanny_ops.machine import ca_file as authorities
 from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol.realtime import SILENCE
 
@@ -310,3 +313,29 @@ async def _body(response: httpx.Response) -> bytes:
             raise TooLarge(f"The control plane's answer is larger than {ANSWER_CAP} bytes.")
         pieces.append(piece)
     return b"".join(pieces)
+
+
+def make_tls_context(ca_file: str = "", pin_sha256: str = "") -> ssl.SSLContext:
+    """Return a client context; with a pin alone the certificate needs no authority. Raises OSError for a bad file."""
+    context = authorities.make_context(ca_file)
+    # Python 3.13 refuses private CAs without keyUsage, and a node that is upgraded to Debian 13 must not be cut off.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if pin_sha256:
+        context.sslobject_class = _pinned(pin_sha256.replace(":", "").lower())
+        if not ca_file:
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def _pinned(pin: str) -> type[ssl.SSLObject]:
+    class PinnedObject(ssl.SSLObject):
+        """Fails the handshake unless the peer presents the pinned certificate."""
+
+        def do_handshake(self) -> None:
+            super().do_handshake()
+            shown = hashlib.sha256(self.getpeercert(binary_form=True) or b"").hexdigest()
+            if not hmac.compare_digest(shown, pin):
+                raise ssl.SSLCertVerificationError(f"the certificate's SHA-256 is {shown}, which is not the pinned one")
+
+    return PinnedObject

@@ -15,7 +15,7 @@ from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.table import AsJson, Limit
 from nanny_ops.errors import SettingsError, ValidationFailed
-from nanny_ops.protocol import ical_file
+from nanny_ops.protocol import text_file
 from nanny_ops.protocol.window import LARGEST_CALENDAR, WindowRequest
 
 app = Noun("Times in which the fleet may be patched.")
@@ -174,7 +174,7 @@ def _read_calendar(source: str) -> dict[str, str]:
     if "://" in source:
         return {"url": source}
     try:
-        text = ical_file.decode(text_input.read_bytes(Path(source)))
+        text = text_file.decode_ical(text_input.read_bytes(Path(source)))
     except ValidationFailed as error:
         raise SettingsError(f"{source}: {error.message}") from None
     if not 0 < len(text) <= LARGEST_CALENDAR:

@@ -14,14 +14,11 @@ from pathlib import Path
 import nanny_ops
 from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.helper import file_ownership
-from nanny_ops.helper.activation import listener
 from nanny_ops.helper.authorizer import Authorizer
 from nanny_ops.helper.catalogue import Catalogue
-from nanny_ops.helper.completed_jobs import CompletedJobs
-from nanny_ops.helper.job_verbs import JobVerbs
+from nanny_ops.helper.job_verbs import CompletedJobs, JobVerbs
 from nanny_ops.helper.keyring import Keyring
-from nanny_ops.helper.peer import allowed
-from nanny_ops.helper.server import Server
+from nanny_ops.helper.server import Server, find_allowed_user, inherited_listener
 from nanny_ops.helper.settings import DEFAULT_FILE, load
 from nanny_ops.machine import pending_start, pinned_keys, versions
 from nanny_ops.machine.job_store import FOLDER
@@ -57,10 +54,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def serve(config: Path | None, environ: MutableMapping[str, str], pause: Callable[[float], None] = time.sleep) -> None:
     """Create the components and serve until idle. Raises SettingsError."""
-    with listener(environ, os.getpid()) as socket:
+    with inherited_listener(environ, os.getpid()) as socket:
         try:
             settings = load(config)
-            user = allowed(settings.user)
+            user = find_allowed_user(settings.user)
             file_ownership.make_folder(settings.state_dir)
         except SettingsError:
             pause(DAMPING)

@@ -1,13 +1,18 @@
-"""The accept loop: one verb and one thread per connection, until the idle timeout."""
+"""The listening socket, its allowed peers, and the accept loop: one verb and one thread per connection.
+
+The socket comes from systemd (sd_listen_fds(3), without libsystemd), the peer from the kernel (SO_PEERCRED).
+"""
 
 import logging
+import pwd
 import socket
+import struct
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, MutableMapping
+from dataclasses import dataclass
 
-from nanny_ops.errors import HelperAway, NannyError, VerbRefused
-from nanny_ops.helper.peer import Peer, peer_of
+from nanny_ops.errors import HelperAway, NannyError, SettingsError, VerbRefused
 from nanny_ops.machine.frame import HEAD, VERB_CAP, read_verb, write_reply
 from nanny_ops.machine.update_verbs import UpdateState, UpdateVerb
 from nanny_ops.machine.verbs import HelperAnswer, HelperVerb
@@ -19,6 +24,45 @@ MAX_CONCURRENT = 16
 TIMEOUT = 10.0
 #: Idle seconds after which a replaced helper exits: the other version's daemon needs five to start.
 SOON = 1.0
+#: The first file descriptor that systemd passes.
+FIRST_DESCRIPTOR = 3
+_CREDENTIALS = struct.Struct("3i")
+
+
+@dataclass(frozen=True)
+class Peer:
+    """The peer process at the time of connecting."""
+
+    pid: int
+    uid: int
+    gid: int
+
+
+@dataclass(frozen=True)
+class AllowedUser:
+    """The only user allowed to send verbs besides root, who needs no helper; ``gid`` may read outputs."""
+
+    uid: int
+    gid: int
+
+    def permits(self, peer: Peer) -> bool:
+        """Return whether a peer is allowed."""
+        return peer.uid in (0, self.uid)
+
+
+def peer_of(connection: socket.socket) -> Peer:
+    """Return the credentials of the connected peer."""
+    raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    return Peer(*_CREDENTIALS.unpack(raw))
+
+
+def find_allowed_user(user: str) -> AllowedUser:
+    """Look up the allowed user by name or UID. Raises SettingsError for an unknown user."""
+    try:
+        entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+    except KeyError as error:
+        raise SettingsError(f"The user '{user}' of the daemon is not known on this machine.") from error
+    return AllowedUser(entry.pw_uid, entry.pw_gid)
 
 
 class Server:
@@ -138,3 +182,24 @@ class Server:
                 raise VerbRefused(f"Request truncated: {len(found)} of {size} bytes received.")
             found += piece
         return bytes(found)
+
+
+def inherited_listener(environ: MutableMapping[str, str], pid: int, first: int = FIRST_DESCRIPTOR) -> socket.socket:
+    """Return the socket and remove its variables from the environment, which jobs inherit. Raises SettingsError."""
+    named, count = environ.pop("LISTEN_PID", ""), environ.pop("LISTEN_FDS", "")
+    environ.pop("LISTEN_FDNAMES", None)
+    if named != str(pid) or count != "1":
+        raise SettingsError("The helper is started by its socket: systemctl start nanny-agent-helper.socket")
+    try:
+        found = socket.socket(fileno=first)
+    except OSError as error:
+        raise SettingsError(f"The passed file descriptor is not a socket: {error.strerror}.") from error
+    if (found.family, found.type) != (socket.AF_UNIX, socket.SOCK_STREAM) or not _listens(found):
+        found.close()
+        raise SettingsError("The passed socket is not a listening unix stream socket.")
+    found.set_inheritable(False)
+    return found
+
+
+def _listens(found: socket.socket) -> bool:
+    return bool(found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))

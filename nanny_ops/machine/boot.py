@@ -1,7 +1,9 @@
-"""Identify the current boot of this machine: different after each restart, and the same in every sandbox."""
+"""Identify the current boot, the same in every sandbox, and process sessions across reuse of IDs and reboots."""
 
 import os
 from pathlib import Path
+
+from nanny_ops.machine.run import session_members
 
 #: A PID 1 that started at least this many seconds after the kernel belongs to a container.
 LATE = 30.0
@@ -29,3 +31,23 @@ def started(root: Path, pid: int) -> str:
     except (FileNotFoundError, NotADirectoryError, ProcessLookupError):
         return ""
     return stat.rpartition(")")[2].split()[19]
+
+
+def mark_session(leader: int) -> str:
+    """Return one line that uniquely identifies a live session: boot ID, session ID and its leader's start time."""
+    return f"{identity()} {leader} {_start(leader)}\n"
+
+
+def find_live_session(text: str) -> int | None:
+    """Return the ID of a marked session if it still has a live process, else None."""
+    words = text.split()
+    if len(words) != 3 or words[0] != identity() or not words[1].isdigit():
+        return None
+    leader = int(words[1])
+    if _start(leader) not in (words[2], ""):
+        return None  # the ID was reused, which cannot happen while the session lives
+    return leader if session_members(leader) else None
+
+
+def _start(pid: int) -> str:
+    return started(Path("/"), pid)

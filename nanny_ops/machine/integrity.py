@@ -1,6 +1,14 @@
-"""Check that the files on disk are the verified ones: the order by its seal, scripts by checksum and signatures."""
+"""Check that the files on disk are the verified ones: the order by its seal, scripts by checksum and signatures.
 
+A file may change between verification and execution, so verified scripts run from a sealed memfd_create(2) file.
+"""
+
+import fcntl
 import hashlib
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 from nanny_ops.errors import MachineError, ValidationFailed
 from nanny_ops.machine.job_store import seal
@@ -10,6 +18,8 @@ from nanny_ops.machine.target import Problem
 from nanny_ops.machine.verbs import Job, ScriptJob, VerifySignature
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, script_message
+
+_SEALS = fcntl.F_SEAL_WRITE | fcntl.F_SEAL_GROW | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_SEAL
 
 
 def forged(job: Job, wanted: str) -> Problem | None:
@@ -45,3 +55,16 @@ def _holds(script: ScriptJob | HookScript, mark: KeySignature) -> bool:
     signature = decode(mark.signature, SIGNATURE_SIZE, "signature")
     message = script_message(script.script_id, script.sha256)
     return verify(VerifySignature(public_key=key, message=message, signature=signature)).valid
+
+
+@contextmanager
+def sealed(content: bytes) -> Iterator[Path]:
+    """Yield a path that is valid inside the block while this process lives. Raises OSError if memory is short."""
+    descriptor = os.memfd_create("nanny-script", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    try:
+        with os.fdopen(os.dup(descriptor), "wb") as file:
+            file.write(content)
+        fcntl.fcntl(descriptor, fcntl.F_ADD_SEALS, _SEALS)
+        yield Path(f"/proc/{os.getpid()}/fd/{descriptor}")
+    finally:
+        os.close(descriptor)

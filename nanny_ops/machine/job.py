@@ -17,6 +17,7 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine import boot, fork_client, launcher, stall_detector
+from nanny_ops.machine.boot import find_live_session
 from nanny_ops.machine.job_store import (
     LOCK_PAUSE,
     PARTIAL,
@@ -31,7 +32,6 @@ from nanny_ops.machine.job_store import (
 )
 from nanny_ops.machine.launcher import Carrier
 from nanny_ops.machine.run import signal_session
-from nanny_ops.machine.session import living
 from nanny_ops.machine.target import choose
 from nanny_ops.machine.verbs import Job, JobPhase, JobState
 
@@ -145,7 +145,7 @@ def delete(jobs_dir: Path, job_id: str) -> JobState:
 def _orphan(directory: Path) -> int | None:
     """Return the session of a script that is still running, if known."""
     try:
-        return living((directory / "session").read_text())
+        return find_live_session((directory / "session").read_text())
     except FileNotFoundError:
         return None
 

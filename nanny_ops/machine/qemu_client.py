@@ -3,6 +3,9 @@
 Usage: ``python -m nanny_ops.machine.qemu_client JOBS MACHINE FOLDER STDOUT STDERR [SECONDS COMMAND...]``. With a
 command it first starts that; otherwise it resumes at the given byte offsets of the two outputs. Killing this process
 stops nothing in the VM. It waits through a restart of the guest agent and a migration of the VM.
+
+A VM has no channel like ``pct exec``: the script's supervisor writes files, which this client polls, so a started run
+does not depend on the guest agent. The scripts here are POSIX sh for dash, ash and bash.
 """
 
 import contextlib
@@ -22,11 +25,11 @@ from nanny_ops.errors import (
     ProxmoxUnreachable,
 )
 from nanny_ops.machine import container_scripts
+from nanny_ops.machine.container_scripts import ALIVE
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.qemu import LOST, SIGN, problem_of
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
-from nanny_ops.machine.vm_scripts import BEGIN, ENDED, GONE, POLL, RUNNING
 from nanny_ops.protocol.operation import Outcome
 
 #: Maximum bytes of each output per poll.
@@ -37,6 +40,47 @@ PAUSE, LONGEST_PAUSE = 1.0, 5.0
 STOPPED_GRACE, GONE_GRACE = 180.0, 10.0
 #: Transient errors.
 _TRANSIENT = (GuestAgentSilent, GuestProgramLost, GuestProgramUnfinished, GuestStopped, ProxmoxUnreachable)
+#: Arguments: folder, SUPERVISE, seconds, command. Under systemd the script runs in its own unit, so that it survives a
+#: restart of the guest agent, which it may upgrade; dollar signs are doubled to prevent expansion by systemd. Options
+#: that an old systemd-run lacks are left out: --collect came with systemd 236, and RHEL 7 has 219. Idempotent.
+BEGIN = """
+folder=$1 supervise=$2
+shift 2
+mkdir "$folder/begun" 2>/dev/null || { [ -d "$folder/begun" ]; exit; }
+if [ -d /run/systemd/system ] && command -v systemd-run >/dev/null; then
+    count=$#
+    for word in "$supervise" "$folder" "$@"; do
+        word=$(printf '%s.' "$word" | sed 's/\\$/$$/g')
+        set -- "$@" "${word%.}"
+    done
+    shift "$count"
+    known=$(systemd-run --help) options=
+    for option in --quiet --collect; do
+        case $known in *"$option"*) options="$options $option" ;; esac
+    done
+    exec systemd-run $options --unit="${folder##*/}" -- sh -c "$@"
+fi
+setsid sh -c "$supervise" "$folder" "$@" </dev/null >/dev/null 2>&1 &
+"""
+
+#: Exit codes of POLL.
+RUNNING, ENDED, GONE = 3, 4, 5
+
+#: Arguments: folder, bytes of stdout and stderr already read, maximum bytes to send of each. The state is read before
+#: the output, so no output follows once the run is reported as ended.
+POLL = (
+    ALIVE
+    + f"""
+more() {{
+    {{ size=$(wc -c <"$1"); }} 2>/dev/null && [ "$size" -gt "$2" ] || return 0
+    tail -c "+$(($2 + 1))" "$1" | head -c "$3"
+}}
+if [ -r "$1/code" ]; then state={ENDED}; elif alive "$1"; then state={RUNNING}; else state={GONE}; fi
+more "$1/stdout" "$2" "$4"
+more "$1/stderr" "$3" "$4" >&2
+exit "$state"
+"""
+)
 
 
 @dataclass

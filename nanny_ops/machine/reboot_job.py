@@ -14,7 +14,7 @@ from pathlib import Path
 
 from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, VerbRefused
 from nanny_ops.machine import atomic_file, boot, boot_marker, pending_start
-from nanny_ops.machine.drain import spare
+from nanny_ops.machine.drain import gate
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.pending_start import PendingStart
 from nanny_ops.machine.procedure.journal import Journal
@@ -103,7 +103,7 @@ class RebootRun:
     def _reboot_host(self) -> None:
         if self.job.keep_quorum:
             try:
-                spare.demand(ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run))
+                gate.require_node_spare(ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run))
             except (MachineError, OSError) as error:
                 self.problem = f"{error} Nothing was started."
                 return

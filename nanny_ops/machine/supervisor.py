@@ -19,7 +19,8 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError, VerbRefused
 from nanny_ops.machine import pending_start, qemu, readiness, stall_detector, target_busy, target_lock
-from nanny_ops.machine.integrity import forged
+from nanny_ops.machine.boot import find_live_session, mark_session
+from nanny_ops.machine.integrity import forged, sealed
 from nanny_ops.machine.job import BUSY
 from nanny_ops.machine.job_store import read_order, supervised, sync, write_result
 from nanny_ops.machine.plan import Plan
@@ -36,8 +37,6 @@ from nanny_ops.machine.reboot_job import RebootRun
 from nanny_ops.machine.restart_job import restart
 from nanny_ops.machine.run import Done, daemonize, run_to_files, signal_session
 from nanny_ops.machine.script_run import ScriptRun, Verdict, packages_or_none, shell_code
-from nanny_ops.machine.sealed import sealed
-from nanny_ops.machine.session import living, mark
 from nanny_ops.machine.shebang import parse as parse_shebang
 from nanny_ops.machine.target import MARGIN, Call, Target, choose
 from nanny_ops.machine.verbs import DrainJob, Job, JobResult, ProxmoxAccess, PruneJob, RebootJob, RestartJob, ScriptJob
@@ -247,7 +246,7 @@ class Supervisor:
         except FileNotFoundError:
             return
         until = time.monotonic() + context.job.timeout_seconds + MARGIN
-        while (leader := living(session)) is not None:
+        while (leader := find_live_session(session)) is not None:
             late = time.monotonic() > until
             if kill or late or context.cancelled:
                 signal_session(leader, signal.SIGTERM if context.cancelled and not kill else signal.SIGKILL)
@@ -259,7 +258,7 @@ class Supervisor:
     def _remember(self, leader: int) -> None:
         """Record the script's session for a later supervisor."""
         try:
-            (self.directory / "session").write_text(mark(leader))
+            (self.directory / "session").write_text(mark_session(leader))
         except OSError as error:  # the script runs by now, and goes on
             self._log(error)
 

@@ -3,9 +3,11 @@
 An older agent ignores unknown fields, so it would patch a guest without the protection that the order requires.
 """
 
-from typing import Annotated
+from typing import Annotated, get_args
 
 from annotated_types import MaxLen
+
+from nanny_ops.protocol.operation import Kind
 
 Feature = Annotated[str, MaxLen(32)]
 Features = Annotated[list[Feature], MaxLen(64)]
@@ -59,3 +61,16 @@ FEATURES: dict[str, str] = {
     DRAIN: "node maintenance",
     QUESTIONS: "nothing; changes are reported sooner",
 }
+
+#: What the agent reports with every host reading: all kinds of orders and the other features. Add new ones here.
+ANNOUNCED: tuple[str, ...] = (
+    *get_args(Kind),
+    SCRIPT_OPTIONS,
+    PROTECTION,
+    HOOKS,
+    PROBES,
+    DRY_RUN_PROBES,
+    START_STOPPED,
+    QEMU,
+    QUESTIONS,
+)

@@ -7,6 +7,8 @@ import base64
 import codecs
 import re
 
+from nanny_ops.errors import ValidationFailed
+
 #: Byte-order marks and encodings. UTF-32 comes first, since its mark begins like that of UTF-16.
 MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -73,3 +75,14 @@ def pem(content: bytes) -> bytes:
         return content
     lines = [line.strip() for line in text.strip().split("\n")]
     return "\n".join([*lines, ""]).encode() if PEM.decode() in text else content
+
+
+def decode_ical(content: bytes) -> str:
+    """Return the text of a file with its lines unfolded. Raises ValidationFailed."""
+    if marked(content) in {"", "utf-8-sig"}:
+        # Lines are folded after 75 bytes, which may be inside a character (RFC 5545, section 3.1).
+        content = re.sub(rb"\r?\n[ \t]", b"", content)
+    try:
+        return decode(content)
+    except ValueError as error:
+        raise ValidationFailed(f"{error}.") from None

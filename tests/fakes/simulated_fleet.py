@@ -13,7 +13,6 @@ from typing import Any
 import msgspec
 from sqlalchemy import select, update
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.control.services import lease, order, parent_order, result, rollout, rollout_action, rollout_view, script
 from nanny_ops.control.services.principal import HostAgent, Person
 from nanny_ops.control.store import agent as agents
@@ -21,6 +20,7 @@ from nanny_ops.control.store import inventory, proxmox, proxmox_tables, tables, 
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.operation import NEVER, Operation
 from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult

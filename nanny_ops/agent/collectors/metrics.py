@@ -6,12 +6,12 @@ import msgspec
 
 import nanny_ops
 from nanny_ops.agent.context import Context
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import MachineError
 from nanny_ops.machine import policy
 from nanny_ops.machine.verbs import ReadMetrics
 from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.metrics import SystemMetrics
 from nanny_ops.protocol.policy import PolicyReport
 

@@ -18,7 +18,7 @@ from nanny_ops.control.store.window import START, Calendar
 from nanny_ops.errors import NannyError, ValidationFailed
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.clock import from_micros, micros
-from nanny_ops.protocol.ical_file import decode
+from nanny_ops.protocol.text_file import decode_ical
 from nanny_ops.protocol.window import LARGEST_CALENDAR, LONGEST, CalendarSource, WindowRequest
 
 #: How far ahead events are expanded, and after which time that is repeated.
@@ -81,13 +81,13 @@ async def _resolve(source: CalendarSource, stored: Sequence[Calendar], now: date
         raise ValidationFailed("give either its url or its content.")
     url = source.url and outbound.check_url(source.url)
     sent = (source.url or source.content).encode(errors="replace")
-    content = await _fetch(url) if url else decode(sent)
+    content = await _fetch(url) if url else decode_ical(sent)
     digest = hashlib.sha256(sent).hexdigest()
     return Calendar(position=START, digest=digest, url=url, content=content, read_at=micros(now))
 
 
 async def _fetch(url: str) -> str:
-    return decode(await outbound.fetch(url, cap=LARGEST_CALENDAR))
+    return decode_ical(await outbound.fetch(url, cap=LARGEST_CALENDAR))
 
 
 async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar:

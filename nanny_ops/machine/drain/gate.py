@@ -1,19 +1,21 @@
-"""The gates that a node judges itself; a gate that cannot be read is unknown."""
+"""The health gates that a node evaluates itself, also just before a reboot; an unreadable gate is unknown."""
 
 import re
 from collections.abc import Callable, Iterator
 
-from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.errors import MachineError, NoQuorum, ProxmoxError
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import ODD, Row, not_understood
-from nanny_ops.protocol.drain import Gate, GateName, gate
+from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
 
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
 #: Tasks that a migration or reboot would disturb, or that change where guests run.
 _TASKS = re.compile(r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume|\w+all")
 _NO_CEPH = re.compile(r"binary not installed|not initialized")
 _CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
+_VOTES = re.compile(r"^(Expected votes|Total votes|Quorum): +(\d+)", re.MULTILINE)
+_OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
 
 
 def read_gates(cluster: ClusterAccess) -> list[Gate]:
@@ -115,3 +117,24 @@ _GATES: dict[GateName, Callable[[ClusterAccess], Iterator[str]]] = {
     "tasks": _tasks,
     "services": _services,
 }
+
+
+def require_node_spare(cluster: ClusterAccess) -> None:
+    """Raise MachineError unless corosync keeps its quorum and Ceph its data without this node."""
+    if (votes := read_votes(cluster)) is None:
+        return
+    if (left := votes.total - votes.own) < votes.needed:
+        raise NoQuorum(f"A reboot would leave {left} of {votes.expected} votes, and quorum needs {votes.needed}.")
+    if (ceph := read_gate(cluster, "ceph")).state != "ok":
+        raise ProxmoxError(f"A reboot is not safe for Ceph. {ceph.reason}")
+
+
+def read_votes(cluster: ClusterAccess) -> Votes | None:
+    """Ask corosync, since the API does not count a QDevice; None for a standalone node. Raises MachineError."""
+    if cluster.standalone:
+        return None
+    text = cluster.output("pvecm", "status", accept=(0, 2))
+    found, own = {name: int(value) for name, value in _VOTES.findall(text)}, _OWN_VOTES.search(text)
+    if len(found) != 3 or own is None:
+        raise ProxmoxError("'pvecm status' shows no votes; is corosync running?")
+    return Votes(expected=found["Expected votes"], total=found["Total votes"], needed=found["Quorum"], own=int(own[1]))

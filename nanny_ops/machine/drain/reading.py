@@ -7,8 +7,7 @@ from dataclasses import replace
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.gate import read_gates
-from nanny_ops.machine.drain.spare import read_votes
+from nanny_ops.machine.drain.gate import read_gates, read_votes
 from nanny_ops.machine.proxmox.row import Row, Rows, not_understood
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, DrainPeer
 

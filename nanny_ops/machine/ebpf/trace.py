@@ -1,18 +1,19 @@
 """Run a trace with the first tracer that works, within limits of time, CPU and output."""
 
+import contextlib
+import ctypes
 import os
 import re
 import signal
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from nanny_ops.diagnosis.trace import Namespaces, TraceProgram, resolve
 from nanny_ops.errors import ProgramMissing, TraceFailed, TraceRefused
 from nanny_ops.machine import tracer
-from nanny_ops.machine.ebpf import cost
 from nanny_ops.machine.ebpf.backend import BACKENDS, READY
 from nanny_ops.machine.ebpf.labels import printable
 from nanny_ops.machine.ebpf.table import read_table
@@ -26,6 +27,8 @@ STARTUP_SECONDS = 45
 #: Bytes of printed events after which a trace is stopped.
 OUTPUT_LIMIT = 1024 * 1024
 _ENVIRONMENT = {"PATH": tracer.PATH, "LC_ALL": "C"}
+_BPF_SYSCALL = {"x86_64": 321, "aarch64": 280}
+_BPF_ENABLE_STATS = 32
 
 
 def run_trace(
@@ -104,11 +107,11 @@ class _Monitor:
         if self.attached_at is None:
             if READY.encode() not in output.read_bytes() and output.stat().st_size <= OUTPUT_LIMIT:
                 return False
-            self.attached_at, self.cpu_at_attach = time.monotonic(), cost.cpu_seconds(process)
+            self.attached_at, self.cpu_at_attach = time.monotonic(), cpu_seconds(process)
         if not self.stop_reason and time.monotonic() - self.attached_at < duration:
             cancelled = self.stopping()
             self.seconds = time.monotonic() - self.attached_at
-            self.cpu_seconds = max(self.cpu_seconds, cost.cpu_seconds(process) - self.cpu_at_attach)
+            self.cpu_seconds = max(self.cpu_seconds, cpu_seconds(process) - self.cpu_at_attach)
             self.stop_reason = self._exceeded(output) or ("Stopped on request." if cancelled else "")
         elif not self.stop_reason:
             self.seconds = duration
@@ -126,7 +129,7 @@ class _Monitor:
 
 
 def _run(backend: str, program: TraceProgram, container: Namespaces | None, monitor: _Monitor) -> TraceResult:
-    with cost.accounting(), tempfile.TemporaryDirectory(prefix="nanny-trace-", dir=_scratch()) as name:
+    with accounting(), tempfile.TemporaryDirectory(prefix="nanny-trace-", dir=_scratch()) as name:
         folder = Path(name)
         output = folder / "stdout"
         done = run_to_files(
@@ -170,3 +173,34 @@ def _failure(done: Done) -> str:
     lines = [line for line in done.stderr.decode(errors="replace").splitlines() if line and "MEMLOCK" not in line]
     errors = re.findall(r"(?i)\berror: (.+)", "\n".join(lines)) or lines[-1:] or [f"exit status {done.exit_code}"]
     return printable("; ".join(errors[:2]))[:400].rstrip(".")
+
+
+@contextlib.contextmanager
+def accounting() -> Iterator[None]:
+    """Make the kernel time eBPF programs; that ends with this process at the latest. Raises TraceFailed."""
+    machine = os.uname().machine
+    if machine not in _BPF_SYSCALL:
+        raise TraceFailed(f"Tracing is not supported on {machine}.")
+    libc = ctypes.CDLL(None, use_errno=True)
+    descriptor = libc.syscall(_BPF_SYSCALL[machine], _BPF_ENABLE_STATS, ctypes.byref(ctypes.c_uint32(0)), 4)
+    if descriptor < 0:
+        reason = os.strerror(ctypes.get_errno())
+        raise TraceFailed(f"The kernel refuses eBPF: {reason}. Tracing needs root outside a container.")
+    try:
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def cpu_seconds(process: Path) -> float:
+    """Return the CPU time of the process at ``/proc/PID`` and its eBPF programs; less once it closes them."""
+    seconds = 0.0
+    programs = {}
+    with contextlib.suppress(OSError):
+        user, system = (process / "stat").read_text().rpartition(")")[2].split()[11:13]
+        seconds = (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        for descriptor in (process / "fdinfo").iterdir():
+            fields = dict(re.findall(r"(\w+):\s+(\d+)", descriptor.read_text()))
+            if "run_time_ns" in fields:
+                programs[fields["prog_id"]] = int(fields["run_time_ns"])
+    return seconds + sum(programs.values()) / 1e9

@@ -4,11 +4,11 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
 
+from nanny_ops.machine.integrity import sealed
 from nanny_ops.machine.plan import HookScript
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.script_run import Verdict, shell_code
-from nanny_ops.machine.sealed import sealed
 from nanny_ops.machine.shebang import parse as parse_shebang
 from nanny_ops.machine.target import Call
 from nanny_ops.protocol.operation import Outcome

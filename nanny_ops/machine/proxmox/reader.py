@@ -12,20 +12,19 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from nanny_ops.errors import ProxmoxError, ProxmoxUnauthorized, ProxmoxUnreachable
-from nanny_ops.machine.proxmox import facts, quorum, sections, usage
+from nanny_ops.machine.proxmox import cluster, facts, quorum, sections, usage
 from nanny_ops.machine.proxmox.breaker import Breaker
 from nanny_ops.machine.proxmox.configs import Configs
 from nanny_ops.machine.proxmox.data_quality import DataQuality, Line, of_error
-from nanny_ops.machine.proxmox.delta import Delta
-from nanny_ops.machine.proxmox.parallel_calls import gather
+from nanny_ops.machine.proxmox.guest import whole
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
-from nanny_ops.machine.proxmox.report import Report
+from nanny_ops.machine.proxmox.report import Delta, Report, Scope, make_scope
 from nanny_ops.machine.proxmox.row import Rows, not_understood, with_fields
-from nanny_ops.machine.proxmox.scope import Scope, scope
 from nanny_ops.machine.proxmox.section_cache import SectionCache
 from nanny_ops.machine.proxmox.sections import Get, Section, Subject
-from nanny_ops.machine.proxmox.task_list import TaskList
+from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
+from nanny_ops.machine.proxmox.transport import gather
 from nanny_ops.machine.verbs import ProxmoxReading, ReadProxmox
 from nanny_ops.protocol.inventory import UNNAMED
 
@@ -35,6 +34,40 @@ _NAMELESS = "Proxmox VE does not report the name of the node."
 CHEAP = 0.8
 #: Maximum number of expensive requests about guests in a cycle; the rest follows in the next ones.
 SLOW = 400
+#: Maximum number of tasks in a request.
+MAX_TASKS = 500
+#: Tasks that do not change a guest.
+_READ_ONLY = READ_ONLY_TASKS | {"aptupdate", "download"}
+
+
+class TaskList:
+    """The known tasks of each node; times of a node are only compared with each other, not with our clock."""
+
+    def __init__(self) -> None:
+        """Start without known tasks."""
+        self._since: dict[str, int] = {}
+        self._seen: dict[str, set[str]] = {}
+
+    def question(self, node: str) -> dict[str, Any]:
+        """Return the request parameters for a node's tasks."""
+        since = {"since": self._since[node]} if node in self._since else {}
+        return {"source": "all", "limit": MAX_TASKS, **since}
+
+    def store(self, node: str, entries: Sequence[Mapping[str, Any]]) -> tuple[list[dict[str, Any]], set[int]]:
+        """Return the tasks that have failed since the last call, and the guests of tasks that have ended."""
+        first, seen = node not in self._since, self._seen.get(node, set())
+        ended = [entry for entry in entries if entry.get("endtime") and str(entry["upid"]) not in seen]
+        running = [whole(entry.get("starttime")) for entry in entries if not entry.get("endtime")]
+        newest = max((whole(entry.get("starttime")) for entry in entries), default=self._since.get(node, 0))
+        # The next list must include running tasks again, so that their end is seen.
+        self._since[node] = min([newest, *running])
+        self._seen[node] = {
+            str(entry["upid"])
+            for entry in entries
+            if entry.get("endtime") and whole(entry.get("starttime")) >= self._since[node]
+        }
+        touched = {whole(entry.get("id")) for entry in ended if entry.get("type") not in _READ_ONLY} - {0}
+        return [cluster.task(entry) for entry in ended if cluster.failed(entry)], set() if first else touched
 
 
 class Api(Protocol):
@@ -101,7 +134,7 @@ class Reader:
         if status is None and listed is None:
             return {"node": self._node or UNNAMED}
         rows = None if listed is None else listed.rows
-        place = scope(self._node, status, rows, order.reports_cluster, order.speaks_for)
+        place = make_scope(self._node, status, rows, order.reports_cluster, order.speaks_for)
         report = Report(place, rows, ledger, self._delta, self._now(), listed or Rows())
         touched = self._nodes(report, until)
         guests = report.guest_rows()

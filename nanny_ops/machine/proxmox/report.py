@@ -1,17 +1,18 @@
-"""Build a report from the collected data, with the quality of each part."""
+"""Build a report from the collected data: its nodes, the changed objects, and the quality of each part."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox import facts, node, sections, usage
 from nanny_ops.machine.proxmox.configs import UNREAD, Configs
 from nanny_ops.machine.proxmox.data_quality import DataQuality, Line, of_error
-from nanny_ops.machine.proxmox.delta import Delta
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.row import ODD, PLAIN, Rows, not_understood
 from nanny_ops.machine.proxmox.schema_check import conform
-from nanny_ops.machine.proxmox.scope import Scope
 from nanny_ops.machine.proxmox.section_cache import SectionCache
 from nanny_ops.machine.proxmox.sections import Subject
 from nanny_ops.protocol.inventory import GuestUsage, InventoryReport, NodeUsage, StorageReport, TaskReport
@@ -25,6 +26,69 @@ _MARKED = {"lxc": "guest.config", "qemu": "guest.config", "node": "node.status",
 _PLACELESS = "Proxmox VE lists a guest without its ID or node, so the list of guests may be incomplete."
 #: Reason if clusters with the same name cannot be distinguished.
 _NAMELESS = "The cluster's root CA cannot be read, so the cluster is identified only by its name."
+#: Fields that change constantly and are sent with the usage anyway.
+_VOLATILE = {"uptime"}
+
+
+@dataclass(frozen=True)
+class Scope:
+    """The cluster in a cycle; ``nodes`` are the rows of /cluster/status, ``online`` the state of each node."""
+
+    node: str
+    cluster: Entry | None
+    nodes: Mapping[str, Entry]
+    online: Mapping[str, bool]
+    #: The nodes to report, including this one.
+    reported: frozenset[str]
+    #: Whether to report cluster-wide data; always true for a standalone node.
+    wide: bool
+
+    def answers(self, node: str) -> bool:
+        """Return whether a node is known to be online."""
+        return self.online.get(node, False)
+
+
+def make_scope(
+    node: str, status: Sequence[Entry] | None, rows: Sequence[Entry] | None, wide: bool, others: Sequence[str]
+) -> Scope:
+    """Determine the nodes to report; without /cluster/status (None) the rows of nodes are used."""
+    cluster = facts.cluster_entry(status or [])
+    nodes = {str(entry["name"]): entry for entry in status or [] if entry.get("type") == "node"}
+    online = {str(row["node"]): row.get("status") == "online" for row in rows or [] if row.get("type") == "node"}
+    online |= {name: bool(entry.get("online")) for name, entry in nodes.items()} | {node: True}
+    alone = status is not None and cluster is None
+    offline = {name for name, there in online.items() if not there}
+    more = (set(others) & set(online)) | offline if wide and not alone else set()
+    return Scope(node, cluster, nodes, online, frozenset({node} | more), alone or (wide and status is not None))
+
+
+class Delta:
+    """Hashes of the objects that were received, and of those in the current report."""
+
+    def __init__(self) -> None:
+        """Start without any received object."""
+        self._serial = 0
+        self._arrived: dict[str, int] = {}
+        self._sent: dict[str, int] = {}
+
+    def begin(self, acknowledged: int) -> None:
+        """Start a report; ``acknowledged`` is the serial of the last received one, 0 to send all objects."""
+        if acknowledged == 0:
+            self._arrived = {}
+        elif acknowledged == self._serial:
+            self._arrived = self._sent
+        self._serial, self._sent = self._serial + 1, {}
+
+    @property
+    def serial(self) -> int:
+        """Return the serial of the current report."""
+        return self._serial
+
+    def changed(self, key: str, body: Mapping[str, Any]) -> bool:
+        """Add an object to this report and return whether it must be sent."""
+        rested = {name: value for name, value in body.items() if name not in _VOLATILE}
+        self._sent[key] = hash(msgspec.json.encode(rested))
+        return self._arrived.get(key) != self._sent[key]
 
 
 class Report:

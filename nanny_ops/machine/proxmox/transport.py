@@ -1,4 +1,4 @@
-"""An HTTPS session for proxmoxer, based on urllib3.
+"""An HTTPS session for proxmoxer, based on urllib3, and parallel calls over its connections.
 
 urllib3 costs half as much as requests and allows what is needed here: one TLS context for all connections, pinned
 certificates, no redirects, no settings from the environment, and a deadline for response bodies.
@@ -8,9 +8,11 @@ import hashlib
 import ssl
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
-from typing import Any
+from math import ceil
+from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 import msgspec
@@ -19,7 +21,7 @@ from urllib3.exceptions import ConnectTimeoutError, HTTPError, NewConnectionErro
 from urllib3.exceptions import SSLError as TlsError
 from urllib3.exceptions import TimeoutError as Late
 
-from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
 from nanny_ops.machine.proxmox.certificate import Check, Trust, is_refusal
 
 #: Maximum size of a response in bytes; a thousand guests need less than half a MiB.
@@ -29,6 +31,10 @@ PIECE = 256 * 1024
 CONNECTIONS = 16
 #: Time limit of a whole body as a multiple of the timeout for a piece of it.
 PATIENCE = 3
+#: Calls per thread; a few calls are cheaper one after the other over a single connection.
+CALLS_PER_THREAD = 4
+
+Key = TypeVar("Key", bound=Hashable)
 
 
 @dataclass(frozen=True)
@@ -212,3 +218,33 @@ def _digest(response: urllib3.BaseHTTPResponse) -> str:
 def _form(values: Mapping[str, Any]) -> str:
     plain = {key: int(value) if isinstance(value, bool) else value for key, value in values.items()}
     return urlencode(plain, doseq=True)
+
+
+def gather(
+    calls: Mapping[Key, Callable[[], Any]],
+    until: float,
+    *,
+    workers: int = 0,
+    tick: Callable[[], float] = time.monotonic,
+) -> dict[Key, Any]:
+    """Return each call's result, or the ProxmoxError that it raised; ``until`` is the deadline by ``tick``.
+
+    The result of an unfinished call is ProxmoxUnreachable. Its thread cannot be stopped, but it ends at the latest with
+    the client's own timeout and starts no further call.
+    """
+    if not calls:
+        return {}
+    workers = min(workers or ceil(len(calls) / CALLS_PER_THREAD), len(calls), CONNECTIONS)
+    threads = ThreadPoolExecutor(workers, "proxmox")
+    try:
+        futures = {key: threads.submit(call) for key, call in calls.items()}
+        wait(futures.values(), timeout=max(0.0, until - tick()))
+        found: dict[Key, Any] = {}
+        for key, future in futures.items():
+            error = future.exception() if future.done() else ProxmoxUnreachable("The time of the cycle was over.")
+            if error is not None and not isinstance(error, ProxmoxError):
+                raise error
+            found[key] = future.result() if error is None else error
+        return found
+    finally:
+        threads.shutdown(wait=False, cancel_futures=True)

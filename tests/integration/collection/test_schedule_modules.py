@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.control.store import agent as agents
+from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import httpx
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import offline_schedule as offline_orders
 from nanny_ops.protocol.clock import now
+from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import START, Server, enrol_by
 
 POLICY = {"mode": "dry-run"}

@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 import httpx
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.client import Client
 from nanny_ops.client.maintenance import PATH
 from nanny_ops.control.store import agent as agents
+from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 
 

@@ -9,7 +9,7 @@ import trustme
 from ansible_collections.nanny.ops.plugins.module_utils import control_plane
 from ansible_collections.nanny.ops.plugins.module_utils.text import readable
 
-from nanny_ops.agent import tls
+from nanny_ops.agent import client
 from nanny_ops.cli import trusted_ca
 from tests.fakes.strict_python import be_strict
 from tests.saved_file import SAVES
@@ -29,7 +29,7 @@ def test_a_ca_file_counts_as_editors_save_it(source: object, tmp_path: Path, sav
         assert context.get_ca_certs(binary_form=True) == [ssl.PEM_cert_to_DER_cert(text)]
 
 
-@pytest.mark.parametrize("make", [tls.make_context, trusted_ca.context, control_plane.make_context, None])
+@pytest.mark.parametrize("make", [client.make_tls_context, trusted_ca.context, control_plane.make_context, None])
 def test_a_private_ca_may_lack_key_usage(
     make: Callable[[], ssl.SSLContext] | None, source: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:

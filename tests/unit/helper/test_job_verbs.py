@@ -12,8 +12,7 @@ import pytest
 from nanny_ops.errors import DiskFull, MachineError, VerbRefused
 from nanny_ops.helper import job_verbs
 from nanny_ops.helper.authorizer import Authorizer
-from nanny_ops.helper.completed_jobs import CompletedJobs
-from nanny_ops.helper.job_verbs import JobVerbs, share
+from nanny_ops.helper.job_verbs import CompletedJobs, JobVerbs, share
 from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.job import start
 from nanny_ops.machine.job_store import seal, write_result
@@ -206,3 +205,28 @@ def test_outputs_are_opened_and_the_rest_is_not(tmp_path: Path) -> None:
 def test_a_job_that_is_gone_is_nothing(tmp_path: Path) -> None:
     share(tmp_path / "jobs", "op-1", os.getegid())
     assert not (tmp_path / "jobs").exists()
+
+
+def test_a_job_is_remembered_across_processes(tmp_path: Path) -> None:
+    path = tmp_path / "begun"
+    assert "a" not in CompletedJobs(path)
+    CompletedJobs(path).add("a")
+    CompletedJobs(path).add("a")
+    assert "a" in CompletedJobs(path)
+    assert "b" not in CompletedJobs(path)
+    assert path.read_text() == "a\n"
+
+
+def test_the_oldest_go(tmp_path: Path) -> None:
+    completed = CompletedJobs(tmp_path / "begun", cap=2)
+    for name in ("a", "b", "c"):
+        completed.add(name)
+    assert [name in completed for name in ("a", "b", "c")] == [False, True, True]
+
+
+def test_a_list_that_cannot_be_read_says_so(tmp_path: Path) -> None:
+    (tmp_path / "begun").write_bytes(b"\xff")
+    with pytest.raises(MachineError, match="cannot be read"):
+        assert "a" in CompletedJobs(tmp_path / "begun")
+    with pytest.raises(MachineError, match="cannot be written"):
+        CompletedJobs(tmp_path / "none" / "begun").add("a")

@@ -3,16 +3,19 @@
 import contextlib
 import itertools
 import logging
+import os
 import socket
+import tempfile
 import threading
 import time
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from nanny_ops.errors import DiskFull, HelperAway, MachineError, VerbRefused
-from nanny_ops.helper.peer import Peer
-from nanny_ops.helper.server import Server
+from nanny_ops.errors import DiskFull, HelperAway, MachineError, SettingsError, VerbRefused
+from nanny_ops.helper.server import AllowedUser, Peer, Server, find_allowed_user, inherited_listener, peer_of
 from nanny_ops.machine.frame import HEAD, VERB_CAP, read_reply, write_verb
 from nanny_ops.machine.verbs import GetJob, JobPhase, JobState
 
@@ -183,3 +186,60 @@ def test_one_that_was_replaced_answers_what_is_there_and_ends_soon() -> None:
     make(far, idle=3600.0, patience=20_000.0, clock=lambda: next(ticks) / 10, replaced=lambda: True).serve()
     assert read_reply(heard(near)[HEAD.size :]) == STATE
     assert next(ticks) < 36_000
+
+
+@pytest.fixture
+def handed_over() -> Iterator[int]:
+    """The number of a listening socket, on a path short enough for one."""
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX) as made:
+        made.bind(str(Path(folder) / "s"))
+        made.listen(1)
+        yield os.dup(made.fileno())
+
+
+def words(pid: int = 7, count: str = "1") -> dict[str, str]:
+    return {"LISTEN_PID": str(pid), "LISTEN_FDS": count, "LISTEN_FDNAMES": "x", "PATH": "/bin"}
+
+
+def test_the_socket_is_taken_and_its_words_are_gone(handed_over: int) -> None:
+    environ = words()
+    os.set_inheritable(handed_over, True)
+    with inherited_listener(environ, 7, handed_over) as found:
+        assert not found.get_inheritable()
+    assert environ == {"PATH": "/bin"}
+
+
+@pytest.mark.parametrize("environ", [{}, words(8), words(7, "2"), words(7, "")])
+def test_what_is_meant_for_another_process_is_not_taken(handed_over: int, environ: dict[str, str]) -> None:
+    with pytest.raises(SettingsError, match="started by its socket"):
+        inherited_listener(environ, 7, handed_over)
+    os.close(handed_over)
+
+
+def test_only_a_listening_unix_socket_will_do(tmp_path: Path) -> None:
+    number = os.open(tmp_path / "file", os.O_CREAT | os.O_RDWR)
+    with pytest.raises(SettingsError, match="not a socket"):
+        inherited_listener(words(), 7, number)
+    os.close(number)
+    one, two = socket.socketpair()
+    with two, pytest.raises(SettingsError, match="not a listening unix stream socket"):
+        inherited_listener(words(), 7, one.detach())
+
+
+def test_the_kernel_tells_who_it_is() -> None:
+    one, two = socket.socketpair()
+    with one, two:
+        found = peer_of(one)
+        assert (found.pid, found.uid, found.gid) == (os.getpid(), os.geteuid(), os.getegid())
+
+
+@pytest.mark.parametrize(("uid", "may"), [(1000, True), (0, True), (1001, False), (65534, False), (-1, False)])
+def test_one_user_and_root_may(uid: int, may: bool) -> None:
+    assert AllowedUser(1000, 1000).permits(Peer(1, uid, 1000)) is may
+
+
+def test_a_user_has_a_name_or_a_number() -> None:
+    assert find_allowed_user("root") == find_allowed_user("0") == AllowedUser(0, 0)
+    for unknown in ("no-such-user", "4294967294"):
+        with pytest.raises(SettingsError, match="not known"):
+            find_allowed_user(unknown)

@@ -1,8 +1,12 @@
 """Runs of a machine are told apart, also where a container has its host's boot id."""
 
+import signal
+import subprocess
+import time
 from pathlib import Path
 
-from nanny_ops.machine.boot import identity, started
+from nanny_ops.machine.boot import find_live_session, identity, mark_session, started
+from nanny_ops.machine.run import signal_session
 
 
 def root(tmp_path: Path, ticks: str) -> Path:
@@ -24,3 +28,32 @@ def test_a_container_began_when_its_first_process_did(tmp_path: Path) -> None:
 def test_nothing_tells(tmp_path: Path) -> None:
     assert identity(tmp_path) == ""
     assert started(tmp_path, 7) == ""
+
+
+def test_a_session_lives_as_long_as_one_of_its_processes(tmp_path):
+    note = tmp_path / "note"
+    with subprocess.Popen(
+        ["sh", "-c", f"sleep 60 & echo x >{note}; read line"], stdin=-1, start_new_session=True
+    ) as one:
+        while not note.exists():
+            time.sleep(0.02)
+        text = mark_session(one.pid)
+        assert find_live_session(text) == one.pid
+        one.communicate(b"\n")
+        assert find_live_session(text) == one.pid
+        signal_session(one.pid, signal.SIGKILL)
+        end = time.monotonic() + 5
+        while find_live_session(text) is not None:
+            assert time.monotonic() < end
+            time.sleep(0.02)
+
+
+def test_another_process_or_another_boot_is_not_the_one_that_was_meant():
+    with subprocess.Popen(["cat"], stdin=-1, start_new_session=True) as one:
+        boot, number, start = mark_session(one.pid).split()
+        assert find_live_session(f"{boot} {number} {start}") == one.pid
+        assert find_live_session(f"{boot} {number} 1{start}") is None
+        assert find_live_session(f"other {number} {start}") is None
+        one.communicate()
+    assert find_live_session("") is None
+    assert find_live_session("torn") is None

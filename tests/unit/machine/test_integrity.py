@@ -2,10 +2,14 @@
 
 import hashlib
 from dataclasses import replace
+from pathlib import Path
 
-from nanny_ops.machine.integrity import forged
+import pytest
+
+from nanny_ops.machine.integrity import forged, sealed
 from nanny_ops.machine.job_store import seal
 from nanny_ops.machine.plan import HookScript, Plan
+from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import ScriptJob
 from nanny_ops.protocol.operation import Outcome
 
@@ -43,3 +47,13 @@ def test_a_hook_that_was_swapped_or_is_not_signed_is_found() -> None:
 
 def test_an_order_with_another_plan_has_another_seal() -> None:
     assert seal(order()) != seal(order(HOOK)) != seal(order(replace(HOOK, sha256="0" * 64)))
+
+
+def test_a_program_can_read_them_and_nobody_can_change_them() -> None:
+    with sealed(b"echo one\n") as path:
+        with pytest.raises(PermissionError), path.open("r+b", buffering=0) as file:
+            file.write(b"echo two\n")
+        with pytest.raises(PermissionError):
+            path.open("wb")
+        assert run(["/bin/sh", str(path)], timeout=20).stdout == b"one\n"
+    assert not Path(path).exists()

@@ -10,11 +10,10 @@ import pytest
 from nanny_ops.errors import GuestAgentSilent, GuestStopped, MachineError
 from nanny_ops.machine.container_scripts import NEEDED
 from nanny_ops.machine.proxmox.guest_agent import Ended
-from nanny_ops.machine.qemu_client import PIECE, STOPPED_GRACE, Session
+from nanny_ops.machine.qemu_client import BEGIN, PIECE, STOPPED_GRACE, Session
 from nanny_ops.machine.run import run
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
-from nanny_ops.machine.vm_scripts import BEGIN
 from nanny_ops.protocol.operation import Outcome
 
 

@@ -10,8 +10,8 @@ import pytest
 
 from nanny_ops.errors import VerbRefused
 from nanny_ops.machine import boot
+from nanny_ops.machine.boot import mark_session
 from nanny_ops.machine.job_store import supervised, write_order, write_result
-from nanny_ops.machine.session import mark
 from nanny_ops.machine.target_busy import demand_free, recover_lost, running_jobs, without_supervisor
 from nanny_ops.machine.verbs import Job, JobResult, PruneJob, RebootJob, ScriptJob
 from nanny_ops.protocol.prune import Doomed
@@ -105,7 +105,7 @@ def test_a_supervisor_looks_only_for_what_runs_without_one(tmp_path: Path) -> No
         assert without_supervisor(jobs) == []
         demand_free(jobs, JOB, without_supervisor)
     with subprocess.Popen(["sleep", "60"], start_new_session=True) as script:
-        (folder / "session").write_text(mark(script.pid))
+        (folder / "session").write_text(mark_session(script.pid))
         with pytest.raises(VerbRefused, match="job old"):
             demand_free(jobs, JOB, without_supervisor)
         script.kill()

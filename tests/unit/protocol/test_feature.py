@@ -2,9 +2,8 @@
 
 from typing import get_args
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.protocol import feature
-from nanny_ops.protocol.feature import FEATURES
+from nanny_ops.protocol.feature import ANNOUNCED, FEATURES
 from nanny_ops.protocol.operation import Kind
 
 

@@ -5,7 +5,9 @@ import ssl
 import pytest
 import trustme
 
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol import text_file
+from nanny_ops.protocol.text_file import decode_ical
 from tests.saved_file import SAVES
 
 
@@ -56,3 +58,13 @@ def test_a_certificate_as_windows_exports_it_is_one() -> None:
     assert ssl.PEM_cert_to_DER_cert(text_file.pem(exported).decode()) == exported
     for save in SAVES.values():
         assert text_file.pem(save(certificate.decode())) == certificate
+
+
+@pytest.mark.parametrize("content", [b"\xef\xbb\xbfB\xc3\r\n \xbcro\r\n", "Büro\r\n".encode("utf-16")])
+def test_marks_and_a_fold_inside_a_character(content: bytes) -> None:
+    assert decode_ical(content) == "Büro\n"
+
+
+def test_another_encoding_is_refused() -> None:
+    with pytest.raises(ValidationFailed, match="save the file as UTF-8"):
+        decode_ical("Büro".encode("cp1252"))

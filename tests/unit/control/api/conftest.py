@@ -11,7 +11,6 @@ from fastapi import Request
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.cli import order
 from nanny_ops.client import Client
 from nanny_ops.control.api import state
@@ -21,6 +20,7 @@ from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import HostAgent, Principal
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import agent as agents
+from nanny_ops.protocol.feature import ANNOUNCED
 from tests.unit.control.services import batch_site
 
 Command = Callable[..., str]

@@ -8,7 +8,6 @@ from typing import Any
 import msgspec
 from sqlalchemy import update
 
-from nanny_ops.agent.feature import ANNOUNCED
 from nanny_ops.control.assistant import registry, supervisor
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.run_state import Context, Memory, RunState
@@ -25,6 +24,7 @@ from nanny_ops.control.store.proxmox_tables import guests, nodes, storages
 from nanny_ops.control.store.team import DEFAULT as TEAM
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
 

@@ -1,6 +1,10 @@
 """A trace that cannot start is a result with a reason."""
 
+import os
+from pathlib import Path
+
 from nanny_ops.machine.ebpf import run_trace
+from nanny_ops.machine.ebpf.trace import cpu_seconds
 from nanny_ops.protocol.diagnosis import TraceRequest
 
 
@@ -13,3 +17,13 @@ def test_reasons() -> None:
         result = run_trace(TraceRequest(name=name), init_pid=init_pid, backends=[])
         assert (result.name, result.success) == (name, False)
         assert reason in result.error
+
+
+def test_each_program_counts_once_on_top_of_the_process(tmp_path: Path) -> None:
+    ticks = os.sysconf("SC_CLK_TCK")
+    (tmp_path / "stat").write_text(f"7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 {ticks} {ticks} 0 0")
+    (tmp_path / "fdinfo").mkdir()
+    for descriptor, program in enumerate((11, 11, 12)):
+        (tmp_path / f"fdinfo/{descriptor}").write_text(f"prog_id:\t{program}\nrun_time_ns:\t250000000\n")
+    assert cpu_seconds(tmp_path) == 2.5
+    assert cpu_seconds(tmp_path / "gone") == 0

@@ -1,19 +1,22 @@
 """A report says of each part how well it is known."""
 
 from nanny_ops.machine.proxmox.data_quality import DataQuality
-from nanny_ops.machine.proxmox.delta import Delta
 from nanny_ops.machine.proxmox.permissions import Permissions
-from nanny_ops.machine.proxmox.report import Report
-from nanny_ops.machine.proxmox.scope import scope
+from nanny_ops.machine.proxmox.report import Delta, Report, make_scope
 
 ROWS = [
     {"type": "lxc", "vmid": 101, "node": "n", "id": "lxc/101"},
     {"type": "qemu", "vmid": 200, "node": "m", "id": "qemu/200"},
 ]
+STATUS = [
+    {"type": "cluster", "name": "c"},
+    *({"type": "node", "name": f"n{number}", "online": int(number != 3)} for number in (1, 2, 3)),
+]
+NODE_ROWS = [{"type": "node", "node": "n1", "status": "online"}, {"type": "node", "node": "n2", "status": "offline"}]
 
 
 def report(rows: list[dict[str, object]] | None) -> Report:
-    return Report(scope("n", [], rows, wide=True, others=[]), rows, DataQuality(), Delta(), 1000.0)
+    return Report(make_scope("n", [], rows, wide=True, others=[]), rows, DataQuality(), Delta(), 1000.0)
 
 
 def test_without_the_list_nothing_is_said_of_which_guests_there_are() -> None:
@@ -40,3 +43,54 @@ def test_tasks_without_a_privilege_are_only_our_own() -> None:
     mine.tasks("n", [{"upid": "x"}], "Sys.Audit")
     assert mine.values["tasks"] == [{"upid": "x"}]
     assert mine.ledger.facts()[0]["state"] == "forbidden"
+
+
+def told(delta: Delta, acknowledged: int, **bodies: int) -> list[str]:
+    delta.begin(acknowledged)
+    return [key for key, value in bodies.items() if delta.changed(key, {"x": value, "uptime": object.__hash__(delta)})]
+
+
+def test_what_did_not_arrive_is_told_again() -> None:
+    delta = Delta()
+    assert told(delta, 0, a=1, b=1) == ["a", "b"]
+    assert told(delta, 0, a=1, b=1) == ["a", "b"]
+    assert told(delta, delta.serial, a=1, b=2) == ["b"]
+    assert told(delta, 2, a=1, b=2) == ["b"]
+    assert told(delta, delta.serial, a=1, b=2) == []
+    assert told(delta, 0, a=1, b=2) == ["a", "b"]
+
+
+def test_a_guest_that_was_away_is_told_again() -> None:
+    delta = Delta()
+    told(delta, 0, a=1, b=1)
+    told(delta, delta.serial, a=1)
+    assert told(delta, delta.serial, a=1, b=1) == ["b"]
+
+
+def test_uptime_is_no_news() -> None:
+    delta = Delta()
+    delta.begin(0)
+    assert delta.changed("a", {"x": 1, "uptime": 1})
+    delta.begin(delta.serial)
+    assert not delta.changed("a", {"x": 1, "uptime": 2})
+
+
+def test_an_agent_that_is_not_elected_speaks_for_its_own_node() -> None:
+    place = make_scope("n1", STATUS, NODE_ROWS, wide=False, others=["n2"])
+    assert (place.reported, place.wide) == ({"n1"}, False)
+
+
+def test_the_elected_one_speaks_for_the_dead_and_for_those_without_an_agent() -> None:
+    place = make_scope("n1", STATUS, NODE_ROWS, wide=True, others=["n2", "n9"])
+    assert (place.reported, place.wide) == ({"n1", "n2", "n3"}, True)
+    assert [place.answers(node) for node in ("n1", "n2", "n3", "n9")] == [True, True, False, False]
+
+
+def test_a_node_that_stands_alone_is_all_there_is() -> None:
+    place = make_scope("n1", [STATUS[1]], None, wide=False, others=[])
+    assert (place.reported, place.wide, place.cluster) == ({"n1"}, True, None)
+
+
+def test_without_the_clusters_status_the_rows_tell_who_is_there_but_the_cluster_is_not_told() -> None:
+    place = make_scope("n1", None, NODE_ROWS, wide=True, others=[])
+    assert (place.reported, place.wide) == ({"n1", "n2"}, False)

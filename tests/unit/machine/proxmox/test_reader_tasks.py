@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.machine.proxmox.task_list import TaskList
+from nanny_ops.machine.proxmox.reader import TaskList
 
 
 def task(number: int, start: int, end: int | None = None, status: str = "OK", **more: Any) -> dict[str, Any]:

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from nanny_ops.agent.client import ApiClient
-from nanny_ops.agent.tls import make_context
+from nanny_ops.agent.client import ApiClient, make_tls_context
 from nanny_ops.errors import Unreachable
 
 REPLY = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}"
@@ -53,7 +52,7 @@ def ca_file(authority: trustme.CA, tmp_path: Path) -> str:
 
 
 def test_a_given_authority_is_believed_and_others_are_not(authority: trustme.CA, tmp_path: Path) -> None:
-    context = make_context(ca_file(authority, tmp_path))
+    context = make_tls_context(ca_file(authority, tmp_path))
     assert ask(authority, "localhost", context) == 200
     with pytest.raises(Unreachable, match="CERTIFICATE_VERIFY_FAILED"):
         ask(trustme.CA(), "localhost", context)
@@ -63,7 +62,7 @@ def test_a_given_authority_is_believed_and_others_are_not(authority: trustme.CA,
 
 def test_a_pinned_certificate_needs_no_authority_and_no_other_passes(authority: trustme.CA) -> None:
     with pytest.raises(Unreachable, match="not the pinned one"):
-        ask(authority, "localhost", make_context(pin_sha256="00" * 32))
+        ask(authority, "localhost", make_tls_context(pin_sha256="00" * 32))
 
     class Once:
         """An authority that always shows the same certificate."""
@@ -77,14 +76,14 @@ def test_a_pinned_certificate_needs_no_authority_and_no_other_passes(authority: 
     shown = Once()
     der = ssl.PEM_cert_to_DER_cert(shown.cert.cert_chain_pems[0].bytes().decode())
     pin = hashlib.sha256(der).hexdigest()
-    assert ask(shown, "", make_context(pin_sha256=":".join([pin[:2], pin[2:]]).upper())) == 200
+    assert ask(shown, "", make_tls_context(pin_sha256=":".join([pin[:2], pin[2:]]).upper())) == 200
 
 
 def test_a_pin_beside_an_authority_narrows_it(authority: trustme.CA, tmp_path: Path) -> None:
     with pytest.raises(Unreachable, match="not the pinned one"):
-        ask(authority, "localhost", make_context(ca_file(authority, tmp_path), "00" * 32))
+        ask(authority, "localhost", make_tls_context(ca_file(authority, tmp_path), "00" * 32))
 
 
 def test_a_bad_authority_file_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
-        make_context(str(tmp_path / "none"))
+        make_tls_context(str(tmp_path / "none"))
