@@ -268,7 +268,7 @@ def _readings(known: set[str], now: int) -> Iterator[dict[str, Any]]:
 
 def _audited(now: int) -> Iterator[dict[str, Any]]:
     """Yield a whole chain of the audit log."""
-    prev, detail = audit_log.NOTHING, json.dumps({"agent": "agent-c0n0", "mode": "dry-run", "target": "host"})
+    prev, detail = audit_log.ZERO_HASH, json.dumps({"agent": "agent-c0n0", "mode": "dry-run", "target": "host"})
     for seq in count(1):
         if seq > AUDITED:
             return

@@ -16,7 +16,7 @@ from benchmarks._plane import EMAIL, Plane, control_plane, enrol
 from benchmarks._process import cpu_seconds
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.web.shared_read import KEPT
+from nanny_ops.control.web.shared_read import CACHE_SECONDS
 from nanny_ops.lab import browser
 from nanny_ops.protocol.clock import now
 
@@ -49,7 +49,7 @@ def first_byte(http: httpx.Client, plane: Plane, name: str, path: str, budget: f
     http.get(path).raise_for_status()
     waits, costs = [], []
     for _ in range(ROUNDS):
-        time.sleep(KEPT + 0.1)
+        time.sleep(CACHE_SECONDS + 0.1)
         used, began = cpu_seconds(plane.pid), time.perf_counter()
         with http.stream("GET", path) as answer:
             waits.append(time.perf_counter() - began)

@@ -166,7 +166,7 @@ def main() -> int:
             for name in registry.TOOLS
             if not any(word in name for word in UNRELATED)
         }
-        works["triage"] = lambda tx: triage.understand(FleetView(tx, PERSON, settings, at), RunState(question=QUESTION))
+        works["triage"] = lambda tx: triage.plan_calls(FleetView(tx, PERSON, settings, at), RunState(question=QUESTION))
         gc.collect()  # the collector's settings of ``nanny-ops serve``
         gc.freeze()
         gc.set_threshold(20_000)

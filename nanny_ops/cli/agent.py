@@ -11,7 +11,7 @@ from nanny_ops.cli import update as updates
 from nanny_ops.cli.agent_lookup import find as find
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import completing
+from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 
 app = Noun("Approve, list, update and revoke agents.")
@@ -77,9 +77,9 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     return [f"file: {policy['file'] or 'none'}", *(f"only {word}" for word in words), signed]
 
 
-def _first(names: list[str], most: int = 20) -> str:
-    more = f" and {len(names) - most} more (--json lists all)" if len(names) > most else ""
-    return ", ".join(names[:most]) + more
+def _first(names: list[str], limit: int = 20) -> str:
+    more = f" and {len(names) - limit} more (--json lists all)" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + more
 
 
 def describe_pause(agent: Mapping[str, Any]) -> str:
@@ -125,7 +125,7 @@ def move(
 def update(
     agents: Annotated[list[str], typer.Argument(metavar="AGENT...", help="Ids or host names.")],
     release: Annotated[
-        str, typer.Option(help="The release's id; by default the one added last.", callback=completing("releases"))
+        str, typer.Option(help="The release's id; by default the one added last.", callback=prefix_callback("releases"))
     ] = "",
     force: Annotated[bool, typer.Option("--force", help="Install a release that has failed there before.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Wait for the end; exit code 1 if one fails.")] = False,
@@ -149,5 +149,5 @@ def state(agent: Mapping[str, Any]) -> str:
         return "revoked"
     health: str = agent["health_status"]
     doubled = ", duplicate" if agent.get("duplicate_identity") else ""
-    rests = ", resting" if agent.get("resting") else ""
-    return health + doubled + rests + (", Proxmox VE unread" if agent.get("proxmox_unread") else "")
+    resting = ", resting" if agent.get("resting") else ""
+    return health + doubled + resting + (", Proxmox VE unread" if agent.get("proxmox_unread") else "")

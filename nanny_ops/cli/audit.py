@@ -9,7 +9,7 @@ import typer
 
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import completing
+from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, moment, show
 from nanny_ops.errors import SettingsError
 
@@ -30,8 +30,10 @@ BROKEN = 1
 @app.command("list")
 def list_entries(
     action: Annotated[str, typer.Option("--action", help="Only this action, such as patch.create.")] = "",
-    actor: Annotated[str, typer.Option("--actor", help="Only actions by this id.", callback=completing())] = "",
-    resource: Annotated[str, typer.Option("--object", help="Only actions on this id.", callback=completing())] = "",
+    actor: Annotated[str, typer.Option("--actor", help="Only actions by this id.", callback=prefix_callback())] = "",
+    resource: Annotated[
+        str, typer.Option("--object", help="Only actions on this id.", callback=prefix_callback())
+    ] = "",
     since: Annotated[str, typer.Option("--since", help="Start time, ISO 8601.")] = "",
     until: Annotated[str, typer.Option("--until", help="End time, exclusive.")] = "",
     as_json: AsJson = False,
@@ -41,7 +43,7 @@ def list_entries(
     filters = {"action": action, "actor": actor, "object": resource, "since": since, "until": until}
     with connect() as client:
         found = client.audit(limit, **filters)
-    rows = [{**entry, "who": _who(entry), "more": _more(entry["detail"])} for entry in found]
+    rows = [{**entry, "who": _format_actor(entry), "more": _format_detail(entry["detail"])} for entry in found]
     show(found if as_json else rows, COLUMNS, as_json=as_json)
 
 
@@ -65,7 +67,7 @@ def verify(
     from nanny_ops.control.store import audit as store
 
     settings = load(os.environ, {})
-    _refuse_nothing(settings.data_dir, bool(settings.database_url.get_secret_value()))
+    _require_database(settings.data_dir, bool(settings.database_url.get_secret_value()))
     database = open_database(settings)
     try:
         if not database.read_now(store.has_table):
@@ -83,15 +85,15 @@ def verify(
     typer.echo(f"{found.rows} entries are valid; the last one's hash is {found.last}.")
 
 
-def _who(entry: dict[str, Any]) -> str:
-    who: str = entry["name"] or entry["actor"] or entry["kind"]
-    return who
+def _format_actor(entry: dict[str, Any]) -> str:
+    actor: str = entry["name"] or entry["actor"] or entry["kind"]
+    return actor
 
 
-def _more(detail: dict[str, Any]) -> str:
+def _format_detail(detail: dict[str, Any]) -> str:
     return ", ".join(f"{key}={value}" for key, value in detail.items() if value not in ("", None, []))
 
 
-def _refuse_nothing(data_dir: Path, elsewhere: bool) -> None:
-    if not elsewhere and not (data_dir / "nanny-ops.db").exists():
+def _require_database(data_dir: Path, is_external: bool) -> None:
+    if not is_external and not (data_dir / "nanny-ops.db").exists():
         raise SettingsError(f"There is no database in {data_dir}; see NANNY_DATA_DIR and NANNY_DATABASE_URL.")

@@ -43,11 +43,11 @@ def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
         database = Path(scratch) / DATABASE[_kind(settings)]
         _copy(settings, database)
         manifest = Manifest(version=__version__, revision=_revision(settings), kind=_kind(settings), made_at=stamp(now))
-        made = service.pack(directory / service.file_name(now), manifest, database, settings.data_dir)
+        created = service.pack(directory / service.file_name(now), manifest, database, settings.data_dir)
     gone = service.surplus(directory, settings.backup_keep)
     for old in gone:
         old.unlink(missing_ok=True)
-    return made, gone
+    return created, gone
 
 
 def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
@@ -83,7 +83,7 @@ def _copy(settings: Settings, target: Path) -> None:
 def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
     if manifest.kind != _kind(settings):
         raise SettingsError(f"{file} is of {manifest.kind}, and the settings name {_kind(settings)}.")
-    if manifest.revision and not schema.knows(manifest.revision):
+    if manifest.revision and not schema.is_known_revision(manifest.revision):
         raise SettingsError(f"{file} was made by release {manifest.version}, which is newer; install that one first.")
 
 

@@ -43,9 +43,9 @@ def make(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be created.")] = False,
 ) -> None:
     """Create the CA and the certificate if they are missing, expire within a month or have other names."""
-    made = CertificateDirectory(directory, group).renew(name or [], now(), dry_run=dry_run)
-    typer.echo("\n".join(made) or "Nothing to do.")
-    if made and restart and not dry_run:
+    created = CertificateDirectory(directory, group).renew(name or [], now(), dry_run=dry_run)
+    typer.echo("\n".join(created) or "Nothing to do.")
+    if created and restart and not dry_run:
         done = run(["systemctl", "try-restart", restart], timeout=RESTART_DEADLINE)
         if done.exit_code != 0:
             raise MachineError(f"{restart} was not restarted: {done.stderr.decode(errors='replace').strip()}")
@@ -95,7 +95,7 @@ class CertificateDirectory:
             if not dry_run:
                 self._write("ca-key.pem", authority.key, 0o600)
                 self._write("ca.pem", authority.certificate, 0o644)
-        problem = self._trouble(authority, names, at)
+        problem = self._renewal_reason(authority, names, at)
         if problem:
             messages.append(f"The certificate is reissued: {problem}.")
             if not dry_run:
@@ -106,7 +106,7 @@ class CertificateDirectory:
                 self._write("cert.pem", fresh.certificate + authority.certificate, 0o644)
         return messages
 
-    def _trouble(self, authority: Pair, names: Sequence[str], at: datetime) -> str:
+    def _renewal_reason(self, authority: Pair, names: Sequence[str], at: datetime) -> str:
         present = self._read("cert.pem", "key.pem")
         if present is None:
             if not names:

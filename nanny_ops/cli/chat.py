@@ -28,7 +28,7 @@ app = Noun(
     subcommand_metavar="[COMMAND [ARGS]...]",
 )
 #: Characters of a thread's id, and of its short form; threads among which a short form is looked up.
-WHOLE, SHORT, SEARCHED = 39, 15, 1000
+FULL_ID_LENGTH, SHORT_ID_LENGTH, SEARCHED = 39, 15, 1000
 #: Bytes that are read from a pipe at most.
 PIPE_CAP = 4 * 1024 * 1024
 InThread = Annotated[str, typer.Option("--thread", metavar="THREAD", help="Continue this conversation.")]
@@ -38,7 +38,7 @@ RunId = Annotated[str, typer.Argument(metavar="RUN", help="The run that has prop
 Steps = Annotated[list[str] | None, typer.Argument(metavar="[STEP]...", help="Only these steps of the plan.")]
 Reason = Annotated[str, typer.Option(help="For the audit log.")]
 COLUMNS: dict[str, Column] = {
-    "ID": ("id", lambda whole: whole[:SHORT]),
+    "ID": ("id", lambda whole: whole[:SHORT_ID_LENGTH]),
     "TITLE": "title",
     "MESSAGES": "message_count",
     "STATUS": ("metadata", lambda metadata: metadata["status"]),
@@ -70,7 +70,7 @@ def ask(
 
 
 @app.callback(invoke_without_command=True, no_args_is_help=False)
-def converse(context: typer.Context, thread: InThread = "", latest: Continue = False) -> None:
+def chat_loop(context: typer.Context, thread: InThread = "", latest: Continue = False) -> None:
     """Talk to the assistant; without a command, start a conversation."""
     if context.invoked_subcommand is not None:
         return
@@ -198,7 +198,7 @@ def _answer(client: Client, question: str, thread_id: str) -> AgentAnswer:
     if question != question.encode(errors="replace").decode():
         raise SettingsError("The question is not UTF-8; check the encoding of your terminal.")
     run = client.start_run(question, thread_id)
-    events = client.run_events(run.run_id, lambda why, wait: view.note(f"Reconnecting in {wait:.0f} s: {why}"))
+    events = client.run_events(run.run_id, lambda reason, wait: view.note(f"Reconnecting in {wait:.0f} s: {reason}"))
     try:
         with contextlib.closing(view.with_progress(events)) as shown:
             return client.answer(run, shown)
@@ -255,7 +255,7 @@ def _find_thread(client: Client, typed: str, *, latest: bool = False) -> str:
         if not (used := [thread for thread in client.threads() if thread.message_count]):
             raise NotFound("You have no conversation yet; leave out --continue.")
         return max(used, key=lambda thread: thread.updated_at or 0).id
-    if len(typed) in {0, WHOLE}:
+    if len(typed) in {0, FULL_ID_LENGTH}:
         return typed.lower()
     beginning = "thread_" + typed.lower().removeprefix("thread_")
     found = [thread.id for thread in client.threads(SEARCHED, archived=True) if thread.id.startswith(beginning)]

@@ -9,7 +9,7 @@ from nanny_ops.protocol.choice import refusal
 from nanny_ops.protocol.operation import Outcome, Status
 
 #: More than these are not listed in the help of an option.
-LISTED = 8
+MAX_LISTED = 8
 
 
 def choice(of: Iterable[str], text: str, *names: str, **more: Any) -> Any:
@@ -28,7 +28,7 @@ def choice(of: Iterable[str], text: str, *names: str, **more: Any) -> Any:
     def offered(incomplete: str) -> list[str]:
         return [choice for choice in known if choice.startswith(incomplete)]
 
-    listed = f"{text}: {', '.join(known[:-1])} or {known[-1]}." if len(known) <= LISTED else f"{text}."
+    listed = f"{text}: {', '.join(known[:-1])} or {known[-1]}." if len(known) <= MAX_LISTED else f"{text}."
     return typer.Option(*names, help=listed, callback=checked, autocompletion=offered, **more)
 
 

@@ -10,18 +10,18 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from nanny_ops.cli import layout
-from nanny_ops.cli.fast_types import quicken
+from nanny_ops.cli.fast_types import with_fast_types
 from nanny_ops.cli.table import VIEW, View
 
 #: Lines of a default terminal; groups of options that do not fit are listed by name only.
 SCREEN = 24
-WIDE, WHOLE = "--wide", "--help-all"
+WIDE, HELP_ALL = "--wide", "--help-all"
 #: Options that choose how rows are shown, not which.
 DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
 #: Flags that widen a list, by their names on the command line.
-WIDER = frozenset({"--all", "--gone"})
+WIDENING_OPTIONS = frozenset({"--all", "--gone"})
 #: What a list contains, if that is not the plural of its noun.
-MANY = {
+PLURALS = {
     "nanny-ops audit list": "entries",
     "nanny-ops chat list": "conversations",
     "nanny-ops event list": "events",
@@ -59,7 +59,7 @@ class NounGroup(TyperGroup):
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return all options."""
-        return quicken(super().get_params(ctx))
+        return with_fast_types(super().get_params(ctx))
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text."""
@@ -84,8 +84,8 @@ class NounCommand(TyperCommand):
         """Return all options, plus one for the full help if the command has groups of options."""
         params = super().get_params(ctx)
         if any(getattr(param, "rich_help_panel", None) for param in self.params):
-            params.append(_flag(params[-1], WHOLE, "", self._print_full_help))
-        return quicken(params)
+            params.append(_flag(params[-1], HELP_ALL, "", self._print_full_help))
+        return with_fast_types(params)
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text: common options first, then groups, as far as they fit a screen."""
@@ -97,7 +97,7 @@ class NounCommand(TyperCommand):
         whole = copy.deepcopy(formatter)
         for title, options in groups.items():
             _write_section(options, ctx, whole, title)
-        if not groups or ctx.meta.get(WHOLE) or whole.getvalue().count("\n") <= SCREEN:
+        if not groups or ctx.meta.get(HELP_ALL) or whole.getvalue().count("\n") <= SCREEN:
             formatter.buffer = whole.buffer
         else:
             _write_names(groups, formatter)
@@ -105,7 +105,7 @@ class NounCommand(TyperCommand):
     def invoke(self, ctx: Any) -> Any:
         """Run the command, and make its options available to its tables."""
         names = cache(_names)
-        view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: nothing(ctx))
+        view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: empty_message(ctx))
         token = VIEW.set(view)
         try:
             return super().invoke(ctx)
@@ -114,26 +114,26 @@ class NounCommand(TyperCommand):
 
     def _print_full_help(self, ctx: Any, _param: Any, value: bool) -> None:
         if value and not ctx.resilient_parsing:
-            ctx.meta[WHOLE] = True
+            ctx.meta[HELP_ALL] = True
             typer.echo(ctx.get_help())
             ctx.exit()
 
 
-def nothing(ctx: Any) -> str:
+def empty_message(ctx: Any) -> str:
     """Return the message for an empty list: the filters in use, and how to widen the search."""
     from nanny_ops.cli import credential  # help needs no client
 
     path = ctx.command_path
-    what = MANY.get(path) or f"{path.split()[-2].replace('-', ' ')}s"
+    plural = PLURALS.get(path) or f"{path.split()[-2].replace('-', ' ')}s"
     chosen = [
         param for param in ctx.command.params if param.param_type_name == "option" and param.name not in DISPLAY_OPTIONS
     ]
     typed = [parameter for parameter in chosen if _is_typed(ctx, parameter.name)]
     filters = " ".join(_typed(parameter, ctx.params.get(parameter.name)) for parameter in typed)
-    sentences = [f"No {what} found{' with ' + filters if filters else ''}."]
+    sentences = [f"No {plural} found{' with ' + filters if filters else ''}."]
     if typed:
         sentences.append("Without it there may be some." if len(typed) == 1 else "Leave out one of these to see more.")
-    widen = [parameter for parameter in chosen if parameter not in typed and WIDER & set(parameter.opts)]
+    widen = [parameter for parameter in chosen if parameter not in typed and WIDENING_OPTIONS & set(parameter.opts)]
     sentences += [f"Try {parameter.opts[0]}: {parameter.help[0].lower()}{parameter.help[1:]}" for parameter in widen]
     if team := credential.team():
         sentences.append(f"Only the team {VIEW.get().named(team)} was asked.")
@@ -158,10 +158,10 @@ def _typed(option: Any, value: Any) -> str:
 
 def _flag(like: Any, name: str, text: str, callback: Callable[..., None]) -> Any:
     """Return a flag modelled on one that typer has built; it is not passed to the command's function."""
-    made = copy.copy(like)
-    made.name, made.opts, made.help = name.strip("-").replace("-", "_"), [name], text
-    made.callback, made.expose_value, made.rich_help_panel = callback, False, None
-    return made
+    clone = copy.copy(like)
+    clone.name, clone.opts, clone.help = name.strip("-").replace("-", "_"), [name], text
+    clone.callback, clone.expose_value, clone.rich_help_panel = callback, False, None
+    return clone
 
 
 def _remember(ctx: Any, _param: Any, value: bool) -> None:
@@ -170,7 +170,7 @@ def _remember(ctx: Any, _param: Any, value: bool) -> None:
 
 def _groups(params: list[Any]) -> dict[str, list[Any]]:
     """Return arguments, common options and the others, grouped by heading."""
-    if WHOLE in params[-1].opts:  # its line mentions --help, too
+    if HELP_ALL in params[-1].opts:  # its line mentions --help, too
         params = [param for param in params if "--help" not in param.opts]
     found: dict[str, list[Any]] = {}
     for param in params:
@@ -205,8 +205,8 @@ def entry(param: Any, ctx: Any) -> tuple[str, str]:
     if param.param_type_name == "argument":
         return param.display_name_raw.strip("[]").upper(), text
     names = " / ".join(filter(None, (", ".join(param.opts), ", ".join(param.secondary_opts))))
-    if WHOLE in param.opts:
-        return f"--help, {WHOLE}", "Show this message, or the options of all groups."
+    if HELP_ALL in param.opts:
+        return f"--help, {HELP_ALL}", "Show this message, or the options of all groups."
     return names if param.is_flag else f"{names} {param.metavar or _value(param)}", text
 
 

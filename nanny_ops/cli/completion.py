@@ -14,7 +14,7 @@ from nanny_ops.cli import shell
 from nanny_ops.errors import NannyError
 
 #: Timeout in seconds, and maximum number of rows.
-DEADLINE, MOST = 1.0, 1000
+DEADLINE, MAX_CANDIDATES = 1.0, 1000
 
 
 @dataclass(frozen=True)
@@ -89,9 +89,9 @@ ARGUMENTS: Mapping[str, Source] = {
 }
 
 
-def is_asked() -> bool:
+def is_requested() -> bool:
     """Return whether the shell has requested completions."""
-    return shell.ASKED in os.environ
+    return shell.COMPLETE_VARIABLE in os.environ
 
 
 def answer(command: Any, line: str) -> str:
@@ -102,8 +102,8 @@ def answer(command: Any, line: str) -> str:
     words = split_arg_string(line)[1:]
     incomplete = words.pop() if words and not line[-1:].isspace() else ""
     with contextlib.suppress(NannyError):
-        found = BashComplete(command, {}, shell.PROGRAM, shell.ASKED).get_completions(words, incomplete)
-        return shell.written(found, os.environ[shell.ASKED], incomplete)
+        found = BashComplete(command, {}, shell.PROGRAM, shell.COMPLETE_VARIABLE).get_completions(words, incomplete)
+        return shell.written(found, os.environ[shell.COMPLETE_VARIABLE], incomplete)
     return ""
 
 
@@ -149,9 +149,9 @@ def source_of(param: Any, words: list[str]) -> Source | None:
 def ask(source: Source, incomplete: str) -> dict[str, str]:
     """Return the distinct values with this prefix; none if the control plane does not answer in time."""
     found: list[dict[str, Any]] = []
-    asking = threading.Thread(target=_fetch, args=(source, incomplete, found), daemon=True)
-    asking.start()
-    asking.join(DEADLINE)
+    thread = threading.Thread(target=_fetch, args=(source, incomplete, found), daemon=True)
+    thread.start()
+    thread.join(DEADLINE)
     return values(source, list(found), incomplete)
 
 
@@ -181,5 +181,5 @@ def _fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None
         contextlib.suppress(NannyError, httpx.HTTPError, OSError, ValueError, KeyError, TypeError),
         connect() as client,
     ):
-        for row in client.rows(source.path, MOST, **narrowed):
+        for row in client.rows(source.path, MAX_CANDIDATES, **narrowed):
             found.append(row)  # noqa: PERF402  what has arrived by the deadline is shown

@@ -39,8 +39,8 @@ def upgrade() -> None:
 @app.command("backup")
 def backup() -> None:
     """Back up all data to backup_dir and delete old backups; the control plane may keep running."""
-    made, gone = copies.make(load(os.environ, {}), now())
-    typer.echo(f"{made} ({made.stat().st_size} bytes)" + (f"; {len(gone)} old ones deleted" if gone else ""))
+    created, gone = copies.make(load(os.environ, {}), now())
+    typer.echo(f"{created} ({created.stat().st_size} bytes)" + (f"; {len(gone)} old ones deleted" if gone else ""))
 
 
 @app.command("restore")

@@ -9,9 +9,9 @@ from nanny_ops.cli.value_format import label
 from nanny_ops.protocol.units import percent, release, share, size
 
 #: Fields that have their own section, or that another field shows in readable form.
-APART = ("known", "reported", "usage", "trouble", "freshness_seconds", "online", "cluster", "agent_id")
+SEPARATE_FIELDS = ("known", "reported", "usage", "trouble", "freshness_seconds", "online", "cluster", "agent_id")
 #: Display names of fields.
-CALLED = {"cluster_name": "cluster", "agent_hostname": "reported by", "state_since": "since", "upkeep": "updates"}
+FIELD_LABELS = {"cluster_name": "cluster", "agent_hostname": "reported by", "state_since": "since", "upkeep": "updates"}
 #: Timestamps that are shown as ages.
 AGES = frozenset(
     {"updated_at", "created_at", "state_since", "unknown_since", "moved_at", "gone_at", "full_since", "started_at"}
@@ -24,12 +24,14 @@ def show_detail(row: Mapping[str, Any], *, as_json: bool) -> None:
     if as_json:
         show_one(row, as_json=True)
         return
-    own = {key: value for key, value in row.items() if key not in APART}
-    fields = {CALLED.get(key, key): _written(key, value) for key, value in own.items() if not _is_redundant(row, key)}
+    own = {key: value for key, value in row.items() if key not in SEPARATE_FIELDS}
+    fields = {
+        FIELD_LABELS.get(key, key): _written(key, value) for key, value in own.items() if not _is_redundant(row, key)
+    }
     show_one(fields, as_json=False)
     _section("Usage", _usage(row.get("usage") or {}))
     _reported({key: value for key, value in (row.get("reported") or {}).items() if key not in row})
-    _known([{**line, "why": _why(line)} for line in row.get("known") or []])
+    _known([{**line, "why": _missing_reason(line)} for line in row.get("known") or []])
 
 
 def _reported(record: Mapping[str, Any]) -> None:
@@ -93,7 +95,7 @@ def _usage(usage: Mapping[str, float]) -> dict[str, str]:
     }
 
 
-def _why(line: Mapping[str, Any]) -> str:
+def _missing_reason(line: Mapping[str, Any]) -> str:
     """Return what is missing: a privilege, or the reason that the agent was given."""
     needs = f"needs {line['privilege']}" if line.get("privilege") else ""
     return ": ".join(text for text in (needs, line.get("reason") or "") if text)

@@ -14,7 +14,7 @@ from nanny_ops.cli.value_format import label, written
 
 app = Noun("Changes in the fleet.")
 #: Maximum number of new events per poll.
-MOST = 10_000
+MAX_EVENTS = 10_000
 COLUMNS: dict[str, Column] = {
     "when (UTC)": ("at", moment),
     "what": "kind",
@@ -26,7 +26,7 @@ COLUMNS: dict[str, Column] = {
     "order": Extra("order"),
 }
 #: Fields of events that have their own columns.
-APART = frozenset({"agent_id", "operation_id", "batch_id", "target"})
+OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target"})
 
 
 @app.command("list")
@@ -45,11 +45,11 @@ def list_events(
         def guests() -> dict[tuple[str, str], str]:
             return {
                 (str(guest["cluster_name"]), str(guest["vmid"])): guest["name"]
-                for guest in client.inventory("guests", MOST)
+                for guest in client.inventory("guests", MAX_EVENTS)
             }
 
         def fetch(after: int) -> list[dict[str, Any]]:
-            return client.fleet_events(MOST if after else limit, kind=kind, about=about, after=str(after))
+            return client.fleet_events(MAX_EVENTS if after else limit, kind=kind, about=about, after=str(after))
 
         def draw(rows: list[dict[str, Any]]) -> None:
             show(rows if as_json else [_row(row, guests) for row in rows], COLUMNS, as_json=as_json)
@@ -65,7 +65,7 @@ def callback() -> None:
     """Keep ``list`` a command of its own: typer makes a program's only command the program."""
 
 
-def more(detail: dict[str, Any]) -> str:
+def format_detail(detail: dict[str, Any]) -> str:
     """Format an event's details: ``from pve1 to pve2``, ``ok: 4 packages.``."""
     if outcome := detail.get("outcome"):
         return ": ".join(filter(None, (f"{detail.get('mode', '')} {outcome}".strip(), detail.get("reason"))))
@@ -73,7 +73,7 @@ def more(detail: dict[str, Any]) -> str:
         return f"from {detail['from']} to {detail['to']}"
     words = []
     for key, value in detail.items():
-        if key in APART or value in (None, "", []):
+        if key in OMITTED_FIELDS or value in (None, "", []):
             continue
         change = isinstance(value, dict) and value.keys() == {"from", "to"}
         name, text = label(key), written(value, key).rstrip(".")
@@ -87,4 +87,4 @@ def _row(row: dict[str, Any], guests: Callable[[], dict[tuple[str, str], str]]) 
     if kind in {"lxc", "qemu"}:
         about = f"{key} {row['name'] or guests().get((str(row['cluster_name']), key), '')}".strip()
     order = row["detail"].get("operation_id") or row["detail"].get("batch_id")
-    return {**row, "about": about, "more": more(row["detail"]), "order": order}
+    return {**row, "about": about, "more": format_detail(row["detail"]), "order": order}

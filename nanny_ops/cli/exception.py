@@ -11,7 +11,7 @@ from nanny_ops.cli import agent as agents
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -27,7 +27,7 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "made": Extra(("created_at", age)),
 }
-Key = Annotated[str, whole_id("HOLD", "package-exceptions")]
+Key = Annotated[str, id_argument("HOLD", "package-exceptions")]
 
 
 @app.command("add")
@@ -49,12 +49,12 @@ def add(
     until = stamp(now() + timedelta(days=days)) if days else expires_at
     with connect() as client:
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
-        made = client.add_exception(body)
+        created = client.add_exception(body)
     if as_json:
-        show_one(asdict(made), as_json=True)
+        show_one(asdict(created), as_json=True)
     else:
-        typer.echo(made.id)
-        print_affected_orders(made, "leaves")
+        typer.echo(created.id)
+        print_affected_orders(created, "leaves")
 
 
 @app.command("list")
@@ -86,14 +86,14 @@ def remove(exception: Key) -> None:
     print_affected_orders(ended, "no longer leaves")
 
 
-def print_affected_orders(changed: PackageException, does: str) -> None:
+def print_affected_orders(changed: PackageException, effect: str) -> None:
     """Print to stderr which orders a change affects: waiting ones, but not those that have started."""
     if changed.reaches:
         number = "1 order that waits" if changed.reaches == 1 else f"each of {changed.reaches} orders that wait"
-        print(f"It counts at once: {number} {does} {changed.package}.", file=sys.stderr)
+        print(f"It counts at once: {number} {effect} {changed.package}.", file=sys.stderr)
     for order in changed.unreached:
-        what = "an apply" if order.mode == "apply" else "a dry run"
-        print(f"Too late for {order.operation_id}, {what} on {order.target} that runs already.", file=sys.stderr)
+        label = "an apply" if order.mode == "apply" else "a dry run"
+        print(f"Too late for {order.operation_id}, {label} on {order.target} that runs already.", file=sys.stderr)
 
 
 def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:

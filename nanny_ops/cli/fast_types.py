@@ -5,7 +5,7 @@ from typing import Any
 from nanny_ops.cli import completion
 
 
-class Quick:
+class FastConverter:
     """Passes simple values through; for others pydantic is loaded, which takes 0.2 s."""
 
     def __init__(self, param: Any) -> None:
@@ -13,21 +13,21 @@ class Quick:
         self._kind, self._info = param.type_descriptor.annotation, param.type_descriptor.parameter_info
         self._thorough = param.get_runtime_param
 
-    def itself(self) -> "Quick":
+    def get_converter(self) -> "FastConverter":
         """Return the converter, as Typer expects."""
         return self
 
     def coerce(self, value: Any, param: Any, ctx: Any) -> Any:
         """Return a value converted for its command. Raises BadParameter."""
-        many = param.multiple or param.nargs == -1
+        is_multiple = param.multiple or param.nargs == -1
         if value is None:
-            return () if many else None
+            return () if is_multiple else None
         if self._info.parser is None:
-            if many and self._kind == list[str] and isinstance(value, list | tuple) and _are_texts(value):
+            if is_multiple and self._kind == list[str] and isinstance(value, list | tuple) and _are_texts(value):
                 return list(value)
-            if not many and self._kind is str and isinstance(value, str):
+            if not is_multiple and self._kind is str and isinstance(value, str):
                 return value
-            if not many and self._kind in {int, float} and (number := self._number(value)) is not None:
+            if not is_multiple and self._kind in {int, float} and (number := self._number(value)) is not None:
                 return number
         return self._thorough().coerce(value, param=param, ctx=ctx)
 
@@ -36,16 +36,16 @@ class Quick:
         if self._kind is int and isinstance(value, str) and value.isascii() and value.isdigit() and len(value) < 16:
             value = int(value)
         low, high = self._info.min, self._info.max
-        good = type(value) is self._kind and (low is None or value >= low) and (high is None or value <= high)
-        return value if good else None
+        is_valid = type(value) is self._kind and (low is None or value >= low) and (high is None or value <= high)
+        return value if is_valid else None
 
 
-def quicken(params: list[Any]) -> list[Any]:
+def with_fast_types(params: list[Any]) -> list[Any]:
     """Return parameters of Typer with fast conversion, and with completion from the control plane if a shell asks."""
     for param in params:
-        if not isinstance(getattr(param.get_runtime_param, "__self__", None), Quick):
-            param.get_runtime_param = Quick(param).itself
-        if completion.is_asked() and not isinstance(param.shell_complete, completion.Values):
+        if not isinstance(getattr(param.get_runtime_param, "__self__", None), FastConverter):
+            param.get_runtime_param = FastConverter(param).get_converter
+        if completion.is_requested() and not isinstance(param.shell_complete, completion.Values):
             param.shell_complete = completion.Values(param)
     return params
 

@@ -15,7 +15,7 @@ from nanny_ops.cli.credential import connect
 from nanny_ops.cli.order import follow_order, show_orders, show_status, watch_order
 from nanny_ops.cli.prompt import confirm
 from nanny_ops.cli.proxmox import GUEST_NAMES, pick
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, printable, show_one
 from nanny_ops.cli.target_name import ALL, Places
 from nanny_ops.client import Client
@@ -34,7 +34,7 @@ from nanny_ops.protocol.watch import END
 
 start = Noun()
 app = Noun("Read investigations, and approve their actions.")
-InvestigationId = Annotated[str, whole_id("INVESTIGATION", "investigations")]
+InvestigationId = Annotated[str, id_argument("INVESTIGATION", "investigations")]
 STATUSES = [IN_PROGRESS if status is Status.RUNNING else status for status in Status]
 
 
@@ -168,4 +168,4 @@ def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:
 
 
 def _where(client: Client, investigation: Investigation) -> str:
-    return Places(client, [investigation.target]).whole(investigation.agent_id, investigation.target)
+    return Places(client, [investigation.target]).with_host(investigation.agent_id, investigation.target)

@@ -19,7 +19,7 @@ from nanny_ops.lab.lab import Lab
 app = Noun("A simulated cluster for tests.")
 
 #: The group of options that only tests need.
-TROUBLE = "For tests"
+TEST_PANEL = "For tests"
 #: Default number of real containers, where they are possible.
 DEFAULT_REAL = 2
 
@@ -33,17 +33,17 @@ def up(
     nodes: int = typer.Option(3, help="How many nodes."),
     guests: int = typer.Option(12, help="How many guests; two thirds are containers."),
     version: str = typer.Option("8.4", help="Version of Proxmox VE: 8.4 or 9.2."),
-    seed: int = typer.Option(1, rich_help_panel=TROUBLE, help="The same seed gives the same cluster."),
+    seed: int = typer.Option(1, rich_help_panel=TEST_PANEL, help="The same seed gives the same cluster."),
     real_containers: int = typer.Option(-1, help="Number of real containers; by default 2 with LXC and root, else 0."),
     fault: list[str] = typer.Option(
         [],
-        rich_help_panel=TROUBLE,
+        rich_help_panel=TEST_PANEL,
         metavar="NAME[=VALUE]",
         help=f"Fault to inject; repeatable: {USAGE}. Some take paths: slow=250@/cluster/.* is one.",
     ),
     as_json: bool = typer.Option(False, "--json", help="Print one JSON line when ready, and nothing else on stdout."),
     mirror: str = typer.Option(
-        "", rich_help_panel=TROUBLE, help="A Debian mirror, by default the one that apt is configured with."
+        "", rich_help_panel=TEST_PANEL, help="A Debian mirror, by default the one that apt is configured with."
     ),
 ) -> None:
     """Run a lab until Ctrl-C or SIGTERM, then remove it."""
@@ -51,7 +51,7 @@ def up(
     signal.signal(signal.SIGTERM, _interrupt)
     cache = cache_dir(dict(os.environ))
     cleanup.purge(cache)
-    real = _how_many_real(real_containers, guests)
+    real = _count_real(real_containers, guests)
     plan = LabPlan(nodes, guests, real, version, seed)
     for text in fault:
         parse(text)
@@ -61,7 +61,7 @@ def up(
             Lab(plan, Path(directory), cache, mirror) as lab,
         ):
             lab.cause(*fault)
-            print(json.dumps(lab.announcement()) if as_json else _for_a_person(lab), flush=True)
+            print(json.dumps(lab.announcement()) if as_json else _format_summary(lab), flush=True)
             while True:
                 signal.pause()
     except _Interrupted:
@@ -87,7 +87,7 @@ def _interrupt(*_: object) -> None:
     raise _Interrupted
 
 
-def _how_many_real(wanted: int, guests: int) -> int:
+def _count_real(wanted: int, guests: int) -> int:
     if wanted >= 0:
         return wanted
     missing = lxc.missing()
@@ -96,7 +96,7 @@ def _how_many_real(wanted: int, guests: int) -> int:
     return 0 if missing else min(DEFAULT_REAL, containers_of(guests))
 
 
-def _for_a_person(lab: Lab) -> str:
+def _format_summary(lab: Lab) -> str:
     found = lab.announcement()
     lines = [f"Proxmox VE {lab.plan.version} (simulated) at {found['url']}", f"  CA     {found['ca_file']}"]
     lines.append(f"  token  {found['token_id']}={found['token_secret']}")

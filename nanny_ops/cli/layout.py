@@ -8,7 +8,7 @@ from rich.cells import cell_len
 #: The column separator; a cell never contains two spaces in a row, so it is unambiguous.
 GAP = "  "
 #: Columns up to the first width are never folded: an age stays on one line. Wider ones are folded down to the second.
-WHOLE, LEAST = 24, 16
+MAX_UNFOLDED_WIDTH, MIN_WIDTH = 24, 16
 
 
 def natural(table: Sequence[Sequence[str]]) -> list[int]:
@@ -16,7 +16,7 @@ def natural(table: Sequence[Sequence[str]]) -> list[int]:
     return [max(map(cell_len, column)) for column in zip(*table, strict=True)]
 
 
-def fitted(table: Sequence[Sequence[str]], room: int) -> list[int]:
+def fit_widths(table: Sequence[Sequence[str]], room: int) -> list[int]:
     """Return the widths of the columns that fit into a window, from the left; the first is always included.
 
     Long texts are folded before a column is left out, and the first column never is.
@@ -67,7 +67,7 @@ def _rest(table: Sequence[Sequence[str]]) -> list[tuple[str, ...]]:
 
 def _least(column: Sequence[str], width: int) -> int:
     longest = max((cell_len(word) for cell in column for word in cell.split()), default=0)
-    return width if width <= WHOLE else max(longest, LEAST)
+    return width if width <= MAX_UNFOLDED_WIDTH else max(longest, MIN_WIDTH)
 
 
 def _total(widths: Sequence[int]) -> int:

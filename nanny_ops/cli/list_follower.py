@@ -31,7 +31,7 @@ def follow(
             rows = fetch()
             if terminal:
                 sys.stdout.write(CLEAR)
-            if terminal or drawn is None or _lasting(rows) != _lasting(drawn):
+            if terminal or drawn is None or _stable_fields(rows) != _stable_fields(drawn):
                 draw(rows)
                 sys.stdout.flush()
                 drawn = rows
@@ -60,5 +60,5 @@ def tail(
         return
 
 
-def _lasting(rows: Rows) -> Rows:
+def _stable_fields(rows: Rows) -> Rows:
     return [{key: value for key, value in row.items() if key not in VOLATILE} for row in rows]

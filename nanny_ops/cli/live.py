@@ -19,7 +19,7 @@ from nanny_ops.protocol.progress import FOR_PROGRAMS, Meter
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
 #: Maximum characters kept of an unfinished line, maximum bars shown for a batch, and the shell's exit code for Ctrl-C.
-LONGEST_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
+MAX_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
 Stream = Callable[[Callable[[str, float], None]], Iterable[tuple[str, dict[str, Any]]]]
 
 
@@ -34,7 +34,7 @@ class Lines:
         """Yield the complete lines; buffer the rest."""
         *lines, self._rest = (self._rest + text).split("\n")
         yield from (printable(line) for line in lines if not line.startswith(FOR_PROGRAMS))
-        if len(self._rest) > LONGEST_LINE:
+        if len(self._rest) > MAX_LINE:
             line, self._rest = self._rest, ""
             yield printable(line)
 
@@ -45,7 +45,7 @@ class Lines:
 
 
 @dataclass
-class Followed:
+class FollowedOrder:
     """One order and its progress."""
 
     name: str
@@ -60,7 +60,7 @@ class Live:
 
     def __init__(
         self,
-        orders: Mapping[str, Followed],
+        orders: Mapping[str, FollowedOrder],
         *,
         as_json: bool,
         to: TextIO | None = None,
@@ -94,11 +94,11 @@ class Live:
             for order in self._orders.values():
                 self._print(order, (line for lines in order.outputs.values() for line in lines.end()))
 
-    def lost(self, why: str, seconds: float) -> None:
+    def lost(self, reason: str, seconds: float) -> None:
         """Report that the connection was lost and will be retried."""
-        self.say(f"The connection is lost ({why}); resuming in {seconds:.0f} s.")
+        self.print_message(f"The connection is lost ({reason}); resuming in {seconds:.0f} s.")
 
-    def say(self, line: str) -> None:
+    def print_message(self, line: str) -> None:
         """Print a message above the bars."""
         if not self._bars.disable:
             self._console.print(Text(printable(line)), soft_wrap=True)
@@ -134,7 +134,7 @@ class Live:
             self._begun.add("")
             self._idle()
 
-    def _status(self, followed: Followed, data: Mapping[str, Any]) -> None:
+    def _status(self, followed: FollowedOrder, data: Mapping[str, Any]) -> None:
         followed.outcome = data["outcome"]
         if data["status"] != "pending":
             self._begun.add(data["operation_id"])
@@ -152,29 +152,29 @@ class Live:
             self._bars.remove_task(followed.bar)
             followed.bar = None
 
-    def _step(self, followed: Followed, data: Mapping[str, Any]) -> None:
+    def _step(self, followed: FollowedOrder, data: Mapping[str, Any]) -> None:
         followed.meter.record_step(data)
         if data["outcome"] != "skipped":
             reason = f": {data['reason']}" if data["reason"] else ""
             self._print_line(f"{self._before(followed)}{data['name']} {data['outcome']}{reason}")
 
-    def _read(self, followed: Followed, data: Mapping[str, Any]) -> Iterator[str]:
+    def _read(self, followed: FollowedOrder, data: Mapping[str, Any]) -> Iterator[str]:
         for line in followed.outputs[data["stream"]].feed(data["text"]):
             followed.meter.read(line)
             yield line
 
-    def _print(self, followed: Followed, lines: Iterable[str]) -> None:
+    def _print(self, followed: FollowedOrder, lines: Iterable[str]) -> None:
         for line in lines:
             self._print_line(f"{self._before(followed)}{line}")
 
-    def _before(self, followed: Followed) -> str:
+    def _before(self, followed: FollowedOrder) -> str:
         return f"{followed.name} | " if len(self._orders) > 1 else ""
 
     def _print_line(self, line: str) -> None:
         if not self._as_json:
-            self.say(line)
+            self.print_message(line)
 
-    def _draw(self, followed: Followed) -> None:
+    def _draw(self, followed: FollowedOrder) -> None:
         if self._bars.disable:
             return
         ended = sum(other.outcome is not None for other in self._orders.values())
@@ -208,10 +208,10 @@ def playbook_line(event: Mapping[str, Any]) -> str:
     return printable(text.replace("\n", " "))
 
 
-def follow(client: Client, noun: StreamNoun, key: str, live: Live, *, again: str, cancel: str) -> None:
+def follow(client: Client, noun: StreamNoun, key: str, live: Live, *, commands: str, cancel: str) -> None:
     """Show events until the end. Ctrl-C leaves the order running, and prints how to follow or cancel it."""
     try:
         live.show(client.watch(noun, key, live.lost))
     except KeyboardInterrupt:
-        live.say(f"{key} keeps running. '{again}' shows it again; '{cancel}' cancels it.")
+        live.print_message(f"{key} keeps running. '{commands}' shows it again; '{cancel}' cancels it.")
         raise typer.Exit(INTERRUPTED) from None

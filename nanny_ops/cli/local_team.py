@@ -21,8 +21,8 @@ class LocalTeams(LocalUsers):
         """Show a team with counts of its content. Raises NotFound."""
 
         def step(tx: Tx) -> TeamDetail:
-            who = account.local(tx)
-            return service.detail(tx, who, service.visible(tx, who, team), now())
+            person = account.local(tx)
+            return service.detail(tx, person, service.visible(tx, person, team), now())
 
         return self.within(step)
 
@@ -30,8 +30,8 @@ class LocalTeams(LocalUsers):
         """Make a team. Raises ValidationFailed, Conflict."""
 
         def step(tx: Tx) -> Team:
-            who = account.local(tx)
-            return service.to_response(who, service.add(tx, who, TeamRequest(name=name), now()))
+            person = account.local(tx)
+            return service.to_response(person, service.add(tx, person, TeamRequest(name=name), now()))
 
         return self.within(step)
 
@@ -39,8 +39,8 @@ class LocalTeams(LocalUsers):
         """Give a team another name. Raises NotFound, ValidationFailed, Conflict."""
 
         def step(tx: Tx) -> Team:
-            who = account.local(tx)
-            return service.to_response(who, service.rename(tx, who, team, TeamRequest(name=name), now()))
+            person = account.local(tx)
+            return service.to_response(person, service.rename(tx, person, team, TeamRequest(name=name), now()))
 
         return self.within(step)
 
@@ -49,8 +49,8 @@ class LocalTeams(LocalUsers):
         outputs = Outputs(self.settings.data_dir)
 
         def step(tx: Tx) -> Team:
-            who = account.local(tx)
-            return service.to_response(who, service.remove(tx, who, team, outputs, now(), purge=purge))
+            person = account.local(tx)
+            return service.to_response(person, service.remove(tx, person, team, outputs, now(), purge=purge))
 
         return self.within(step)
 
@@ -71,9 +71,9 @@ class LocalTeams(LocalUsers):
         """Return the SSH key of a team's playbooks, made if there is none. Raises NotFound, Conflict."""
 
         def step(tx: Tx) -> TeamKey:
-            who = account.local(tx)
+            person = account.local(tx)
             if renew:
-                return team_key.renew(tx, who, team, self.settings, now())
-            return team_key.get_public_key(tx, who, team, self.settings) or team_key.make(tx, who, team, now())
+                return team_key.renew(tx, person, team, self.settings, now())
+            return team_key.get_public_key(tx, person, team, self.settings) or team_key.make(tx, person, team, now())
 
         return self.within(step)

@@ -66,13 +66,15 @@ class LocalUsers:
         request = UserRequest(**changes)
         hashed = people.hash_password(request.password)
         kept = replace(request, password="")
-        return self.within(lambda tx: account.to_response(tx, account.add(tx, self.who(tx), kept, hashed, now())))
+        return self.within(
+            lambda tx: account.to_response(tx, account.add(tx, self.get_person(tx), kept, hashed, now()))
+        )
 
     def change_user(self, user_id: str, wanted: Mapping[str, Any]) -> User:
         """Change an account. Raises NotFound, Conflict."""
         change = UserChange(**wanted)
         return self.within(
-            lambda tx: account.to_response(tx, account.change(tx, self.who(tx), user_id, change, now())[0])
+            lambda tx: account.to_response(tx, account.change(tx, self.get_person(tx), user_id, change, now())[0])
         )
 
     def set_password(self, user_id: str, password: str, _current: str = "") -> bool:
@@ -81,21 +83,21 @@ class LocalUsers:
         Raises NotFound, ValidationFailed.
         """
         hashed = people.hash_password(password)
-        self.within(lambda tx: account.set_password(tx, self.who(tx), user_id, hashed, now()))
+        self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
         return True
 
     def remove_user(self, user_id: str) -> User:
         """Remove an account. Raises NotFound, Conflict."""
 
         def step(tx: Tx) -> User:
-            who = self.who(tx)
-            shown = account.to_response(tx, account.visible(tx, who, user_id))
-            account.remove(tx, who, user_id, now())
+            person = self.get_person(tx)
+            shown = account.to_response(tx, account.visible(tx, person, user_id))
+            account.remove(tx, person, user_id, now())
             return shown
 
         return self.within(step)
 
-    def who(self, tx: Tx) -> Person:
+    def get_person(self, tx: Tx) -> Person:
         """Return the acting principal, with access to all teams or to the chosen one."""
         return account.local(tx, os.environ.get("NANNY_TEAM", ""))
 

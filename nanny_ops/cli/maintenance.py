@@ -16,12 +16,12 @@ from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.maintenance_option import PANEL
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, show, show_one
 from nanny_ops.protocol.maintenance import MaintenanceAction
 from nanny_ops.protocol.rollout import RebootRule
 
-Key = Annotated[str, whole_id("MAINTENANCE", "maintenances")]
+Key = Annotated[str, id_argument("MAINTENANCE", "maintenances")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
 #: Options of ``patch run`` that apply to a node.
@@ -44,7 +44,7 @@ app = Noun("Drain, patch and reboot nodes. 'node patch NODE...' is short for 'ru
 
 
 @dataclass(frozen=True, kw_only=True)
-class Typed(patch_run.Typed):
+class RawOptions(patch_run.RawOptions):
     """The options, as typed."""
 
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
@@ -64,11 +64,14 @@ class Typed(patch_run.Typed):
 
 def with_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options to a command, which gets them as ``**given``."""
-    hints, defaults = get_type_hints(Typed, include_extras=True), {item.name: item.default for item in fields(Typed)}
+    hints, defaults = (
+        get_type_hints(RawOptions, include_extras=True),
+        {item.name: item.default for item in fields(RawOptions)},
+    )
     own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
     added = [
         inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=defaults[name], annotation=hints[name])
-        for name in (*inspect.get_annotations(Typed), *PATCH_OPTIONS)
+        for name in (*inspect.get_annotations(RawOptions), *PATCH_OPTIONS)
     ]
     command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
     command.__annotations__ |= {item.name: item.annotation for item in added}
@@ -84,7 +87,7 @@ def run(
     **given: Any,
 ) -> None:
     """Show the plan, or with --apply carry it out."""
-    typed = Typed(apply=apply, **given)
+    typed = RawOptions(apply=apply, **given)
     request = _request(nodes, typed)
     with connect() as client:
         started = client.start_maintenance(request, key=str(uuid.uuid4()))
@@ -155,15 +158,15 @@ def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, for
             show_one({"maintenance": found.id, "state": found.state, "reason": found.reason}, as_json=False)
 
 
-def _request(nodes: list[str], typed: Typed) -> dict[str, Any]:
+def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:
     as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
     return {
-        "nodes": patch_choice.words(nodes),
+        "nodes": patch_choice.split_values(nodes),
         "policy": patch_run.parse(typed)[0],
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
         "until": typed.until,
-        **({"service_tags": patch_choice.words(typed.service_tag)} if typed.service_tag else {}),
+        **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

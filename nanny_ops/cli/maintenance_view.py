@@ -82,8 +82,8 @@ def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed"
         raise typer.Exit(FAILED)
 
 
-def _lost(why: str, seconds: float) -> None:
-    typer.echo(f"The connection was lost ({printable(why)}); trying again in {seconds:.0f} s.", err=True)
+def _lost(reason: str, seconds: float) -> None:
+    typer.echo(f"The connection was lost ({printable(reason)}); trying again in {seconds:.0f} s.", err=True)
 
 
 def _is_plan(found: Maintenance) -> bool:

@@ -69,7 +69,7 @@ from nanny_ops.protocol.enrollment import (
 
 log = logging.getLogger(__name__)
 #: Maximum number of addresses and characters in a claim.
-MOST_IPS, MOST_LETTERS = 256, 255
+MAX_IPS, MAX_TEXT = 256, 255
 
 #: Commands that, run by root, use the secrets that systemd passes to the daemon.
 USE_DAEMON_SECRETS = frozenset({"collect", "status"})
@@ -157,8 +157,8 @@ def _run(arguments: list[str], environ: Mapping[str, str]) -> int:
 
 
 def _machine(settings: Settings) -> InProcess | Split:
-    here = InProcess(perform, jobs_dir=settings.state_dir / FOLDER)
-    return Split(here, HelperSocket(Path(settings.helper_socket)).do) if settings.helper_socket else here
+    in_process = InProcess(perform, jobs_dir=settings.state_dir / FOLDER)
+    return Split(in_process, HelperSocket(Path(settings.helper_socket)).do) if settings.helper_socket else in_process
 
 
 def _parse(arguments: list[str]) -> argparse.Namespace:
@@ -181,7 +181,7 @@ def _register(settings: Settings, dependencies: Dependencies, options: argparse.
     if static_token(settings):
         raise SettingsError("This machine has a static token (NANNY_AGENT_TOKEN); remove it to register instead.")
     if not options.force:
-        _refuse_second(store)
+        _require_unregistered(store)
     tokens = _obtain(settings, dependencies, store, options.name, options.helper_config)
     print(f"This machine is registered as {tokens.agent_id}.")
     print(f"Start the agent with: {_start()}")
@@ -193,7 +193,7 @@ def _obtain(
 ) -> TokenFile:
     with as_owner(settings.token_path.parent):
         store.check_writable()
-    tokens = asyncio.run(_enrol(settings, dependencies, name, helper_config))
+    tokens = asyncio.run(_enroll(settings, dependencies, name, helper_config))
     with as_owner(settings.token_path.parent):
         store.save(tokens)
     return tokens
@@ -215,7 +215,7 @@ def _start() -> str:
     return "systemctl enable --now nanny-agent" if installed else "nanny-agent run"
 
 
-def _refuse_second(store: TokenStore) -> None:
+def _require_unregistered(store: TokenStore) -> None:
     with contextlib.suppress(NotRegistered):
         found = store.load()
         raise AlreadyRegistered(
@@ -223,7 +223,7 @@ def _refuse_second(store: TokenStore) -> None:
         )
 
 
-async def _enrol(settings: Settings, dependencies: Dependencies, name: str, helper_config: str | None) -> TokenFile:
+async def _enroll(settings: Settings, dependencies: Dependencies, name: str, helper_config: str | None) -> TokenFile:
     token = enrollment_token(settings)
     facts = await dependencies.machine.do(DescribeHost())
     client = make_client(settings, dependencies)
@@ -241,7 +241,7 @@ async def _enrol(settings: Settings, dependencies: Dependencies, name: str, help
         sleep=dependencies.sleep,
         learn=learn,
     )
-    claims = DeviceAuthStart(hostname=_cut(facts.hostname), all_ips=facts.all_ips[:MOST_IPS], name=_cut(name))
+    claims = DeviceAuthStart(hostname=_cut(facts.hostname), all_ips=facts.all_ips[:MAX_IPS], name=_cut(name))
     try:
         if token:
             client.tokens = Given(token)
@@ -255,7 +255,7 @@ async def _enrol(settings: Settings, dependencies: Dependencies, name: str, help
 
 
 def _cut(text: str) -> str:
-    return text[:MOST_LETTERS]
+    return text[:MAX_TEXT]
 
 
 def _facts(facts: HostFacts) -> dict[str, Any]:
@@ -266,7 +266,7 @@ def _facts(facts: HostFacts) -> dict[str, Any]:
         "version": nanny_ops.__version__,
         "primary_ip": facts.primary_ip,
         "kernel_version": _cut(facts.kernel_version),
-        "all_ips": facts.all_ips[:MOST_IPS],
+        "all_ips": facts.all_ips[:MAX_IPS],
         "os_type": _cut(facts.os_type),
     }
 

@@ -35,7 +35,7 @@ class Restart:
 
     def end(self, code: int, environ: Mapping[str, str]) -> int:
         """Return the exit code for systemd; without systemd, execute the starter."""
-        if not self.wanted and not (code and self._on_trial()):
+        if not self.wanted and not (code and self._is_trial_start()):
             return code
         if "INVOCATION_ID" not in environ and self.versions is not None:
             sys.stdout.flush()
@@ -43,7 +43,7 @@ class Restart:
             os.execv(starter, [starter, *sys.argv[1:]])  # noqa: S606  no shell: the starter that root wrote
         return RESTART_EXIT_CODE
 
-    def _on_trial(self) -> bool:
+    def _is_trial_start(self) -> bool:
         """Return whether a failed start must be retried, whatever the error: it may be this version's fault."""
         if self.versions is None:
             return False

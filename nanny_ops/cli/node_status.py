@@ -203,8 +203,8 @@ def _helper_rows(found: Mapping[str, Any] | None) -> list[tuple[str, str]]:
     if found is None:
         return [("helper", "none: this process begins jobs itself")]
     if not found["reachable"]:
-        there = "does not answer" if found["installed"] else "is not there"
-        return [("helper", f"{found['socket']} {there}"), ("", found["problem"])]
+        state = "does not answer" if found["installed"] else "is not there"
+        return [("helper", f"{found['socket']} {state}"), ("", found["problem"])]
     rows = [("helper", f"{found['version']}, protocol {found['protocol']}")]
     rows.append(("its keys", ", ".join(found["keys"]) or "none"))
     policy = found["policy"]
@@ -225,8 +225,8 @@ def _table(found: Mapping[str, Any]) -> str:
     if events["reason"]:
         rows.append(("", events["reason"]))
     proxmox = found["proxmox"]
-    how = "not read" if not proxmox["read"] else "read in part" if proxmox["reason"] else "read"
-    rows.append(("Proxmox VE", f"{how} {proxmox['since']}".rstrip()))
+    access = "not read" if not proxmox["read"] else "read in part" if proxmox["reason"] else "read"
+    rows.append(("Proxmox VE", f"{access} {proxmox['since']}".rstrip()))
     if proxmox["reason"]:
         rows.append(("", proxmox["reason"]))
     known = found["trusted_keys"]

@@ -77,5 +77,5 @@ def _shown(offered: list[TrustedKey]) -> str:
     if not offered:
         return "This agent has received no keys yet: it gets them when it registers, and at each refresh."
     lines = [f"{key.key_id}  {key.origin}" for key in offered]
-    how = "Compare them with 'nanny-ops signing-key list' on an operator's machine, then name those to trust:"
-    return "\n".join([*lines, "", how, "  nanny-agent trust KEY..."])
+    hint = "Compare them with 'nanny-ops signing-key list' on an operator's machine, then name those to trust:"
+    return "\n".join([*lines, "", hint, "  nanny-agent trust KEY..."])

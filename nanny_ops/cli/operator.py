@@ -12,7 +12,7 @@ from nanny_ops import __version__
 from nanny_ops.cli import completion, missing_extra, shell
 from nanny_ops.cli.command_group import NounGroup
 from nanny_ops.cli.exit_code import OPERATOR, exit_code
-from nanny_ops.cli.option_name import as_typed
+from nanny_ops.cli.option_name import with_option_names
 from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorized, Unreachable
 
 #: Commands by group, common ones first: the module, the attribute to use if it is not ``app``, and the help. Loading
@@ -174,9 +174,9 @@ def version(
         complete(INSTALL if install else SHOW)
 
 
-def complete(wish: str, name: str = "") -> None:
+def complete(request: str, name: str = "") -> None:
     """Install or print the completion of a shell, by default of the calling one, and exit."""
-    if wish == SHOW:
+    if request == SHOW:
         typer.echo(shell.script(name), nl=False)
     else:
         typer.echo(f"Completion is installed in {shell.install(name, os.environ)}; new shells have it.")
@@ -185,7 +185,7 @@ def complete(wish: str, name: str = "") -> None:
 
 def main() -> None:
     """Run the command; a named error is one line on stderr, with its exit code."""
-    if completion.is_asked():
+    if completion.is_requested():
         sys.stdout.write(completion.answer(typer.main.get_command(app), " ".join(sys.argv[1:])))
         return
     try:
@@ -195,7 +195,7 @@ def main() -> None:
         sys.stderr.write(f"nanny-ops: This {reported}; or sign in to a control plane: nanny-ops login\n")
         sys.exit(2)
     except NannyError as problem:
-        message = as_typed(problem.message, problem.details, sys.argv[1:], typer.main.get_command(app))
+        message = with_option_names(problem.message, problem.details, sys.argv[1:], typer.main.get_command(app))
         sys.stderr.write(f"nanny-ops: {message}{advice(problem)}\n")
         sys.exit(exit_code(problem, OPERATOR))
     except OSError as problem:  # a folder that cannot be made, a disk that is full

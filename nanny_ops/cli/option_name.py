@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 #: Fields whose option has another name; if there are several, the one that was typed is used.
-OTHERWISE: Mapping[str, tuple[str, ...]] = {
+OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
     "agent_id": ("--agent", "AGENT", "HOST"),
     "expires_in": ("--minutes", "--days", "--hours"),
     "hooks": ("--pre-hook", "--post-hook"),
@@ -22,7 +22,7 @@ FIELD = re.compile(r"(?<![\w'/.-])[a-z]+(?:_[a-z]+)+(?![\w'/.-]*['/\w])")
 ENDS = ("_seconds", "_hours", "_days", "_id", "s")
 
 
-def as_typed(message: str, details: Mapping[str, Any], words: Sequence[str], command: Any) -> str:
+def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[str], command: Any) -> str:
     """Return a message of the API with options instead of the fields that it names.
 
     ``words`` are the command line, ``command`` the click command that parses them.
@@ -31,7 +31,7 @@ def as_typed(message: str, details: Mapping[str, Any], words: Sequence[str], com
     begins = bool(field) and message.startswith(f"{field}: ")
     if not begins and not FIELD.search(message):
         return message
-    known = names(_called(command, words))
+    known = names(_find_command(command, words))
     if begins and (option := _option(field, words, known)):
         last, given = field.rpartition(".")[2], _values(words, option)
         value = f" '{given[int(last)]}'" if last.isdecimal() and int(last) < len(given) else ""
@@ -55,7 +55,7 @@ def candidates(field: str) -> Iterator[str]:
     parts = [part for part in field.split(".") if not part.isdecimal()]
     for begin in range(len(parts)):
         rest = parts[begin:]
-        yield from OTHERWISE.get("_".join(rest), ())
+        yield from OPTION_ALIASES.get("_".join(rest), ())
         name = "_".join(rest)
         yield "--" + name.replace("_", "-")
         yield name.upper()
@@ -64,7 +64,7 @@ def candidates(field: str) -> Iterator[str]:
                 yield "--" + name.removesuffix(end).replace("_", "-")
                 yield name.removesuffix(end).upper()
     if parts:
-        yield from OTHERWISE.get(parts[0], ())
+        yield from OPTION_ALIASES.get(parts[0], ())
 
 
 def names(command: Any) -> dict[str, str]:
@@ -79,7 +79,7 @@ def names(command: Any) -> dict[str, str]:
     return found
 
 
-def _called(command: Any, words: Sequence[str]) -> Any:
+def _find_command(command: Any, words: Sequence[str]) -> Any:
     """Return the command that words lead to, through groups."""
     for word in words:
         if hasattr(command, "list_commands") and word in command.list_commands(None):

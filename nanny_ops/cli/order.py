@@ -12,9 +12,9 @@ from nanny_ops.cli.agent_lookup import find
 from nanny_ops.cli.choice import OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.live import Followed, Live, follow
+from nanny_ops.cli.live import FollowedOrder, Live, follow
 from nanny_ops.cli.patch_run import resolve_target
-from nanny_ops.cli.short_id import completing, whole_id
+from nanny_ops.cli.short_id import id_argument, prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
@@ -41,7 +41,7 @@ COLUMNS: dict[str, Column] = {
 }
 #: Removals of snapshots are placed by ``nanny-ops snapshot prune``: one request may create many orders.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
-OrderId = Annotated[str, whole_id("ORDER", "orders")]
+OrderId = Annotated[str, id_argument("ORDER", "orders")]
 
 
 @app.command("run")
@@ -79,7 +79,7 @@ def list_orders(
     kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
     agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
     batch: Annotated[
-        str, typer.Option(help="Only those placed with this batch.", callback=completing("patch-batches"))
+        str, typer.Option(help="Only those placed with this batch.", callback=prefix_callback("patch-batches"))
     ] = "",
     status: OrderStatus = "",
     outcome: Annotated[str, choice(ALL_OUTCOMES, "Only with this outcome, as in docs/outcomes.md", "--outcome")] = "",
@@ -138,9 +138,9 @@ def follow_order(
 ) -> None:
     """Show an order's progress on the terminal until it ends."""
     name = Places(client, [order.target]).target(order.agent_id, order.target)
-    live = Live({order.id: Followed(name, Meter([]))}, as_json=as_json)
-    again, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
-    follow(client, path, order.id, live, again=again, cancel=stop)
+    live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json)
+    commands, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
+    follow(client, path, order.id, live, commands=commands, cancel=stop)
 
 
 def read_field(text: str) -> tuple[str, Any]:
@@ -160,7 +160,7 @@ def summary(order: Order, places: Places) -> dict[str, Any]:
         "order": order.id,
         "kind": order.kind,
         **({"playbook": order.spec["playbook"]} if order.kind == "playbook" else {}),
-        "where": places.whole(order.agent_id, order.target),
+        "where": places.with_host(order.agent_id, order.target),
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,

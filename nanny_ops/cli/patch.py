@@ -13,7 +13,7 @@ from nanny_ops.cli.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_view import follow, kept, show_order
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
 from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
@@ -35,7 +35,7 @@ COLUMNS: dict[str, Column] = {
     "batch": Extra("batch_id"),
     "reason": Extra("reason"),
 }
-Order = Annotated[str, whole_id("ORDER", "patches")]
+Order = Annotated[str, id_argument("ORDER", "patches")]
 
 
 @app.command("list")
@@ -73,13 +73,15 @@ def show_patch(
         if watch:
             follow(client, operation, as_json=as_json)
         else:
-            where = "" if as_json else Places(client, [operation.target]).whole(operation.agent_id, operation.target)
+            where = (
+                "" if as_json else Places(client, [operation.target]).with_host(operation.agent_id, operation.target)
+            )
             show_order(operation, as_json=as_json, where=where)
 
 
 @app.command("watch")
 def watch_patch(
-    order: Annotated[str, whole_id("ORDER", "patches", "patch-batches", text="The id of an order, or of a batch.")],
+    order: Annotated[str, id_argument("ORDER", "patches", "patch-batches", text="The id of an order, or of a batch.")],
     as_json: AsJson = False,
 ) -> None:
     """Follow the output of an order or a batch from its start to its end."""

@@ -8,8 +8,8 @@ import typer
 
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.live import Followed, Live, follow
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.live import FollowedOrder, Live, follow
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.protocol.operation import GOOD
@@ -38,7 +38,7 @@ TARGETS: dict[str, Column] = {
 SKIPPED: dict[str, Column] = {"target": "where", "node": Extra("node"), "why": "why", "reason": "reason"}
 #: Exit codes: an order did not succeed; no target matches.
 UNSUCCESSFUL, EMPTY = 1, 4
-Key = Annotated[str, whole_id("BATCH", "patch-batches")]
+Key = Annotated[str, id_argument("BATCH", "patch-batches")]
 
 
 @app.command("list")
@@ -114,11 +114,12 @@ def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
     The exit code is 1 if an order did not succeed.
     """
     orders = {
-        target.operation_id: Followed(display_name(target), Meter(planned(batch.order))) for target in batch.targets
+        target.operation_id: FollowedOrder(display_name(target), Meter(planned(batch.order)))
+        for target in batch.targets
     }
     live = Live(orders, as_json=as_json)
-    again, cancel = f"nanny-ops patch watch {batch.id}", f"nanny-ops patch batch cancel {batch.id}"
-    follow(client, "patch-batches", batch.id, live, again=again, cancel=cancel)
+    commands, cancel = f"nanny-ops patch watch {batch.id}", f"nanny-ops patch batch cancel {batch.id}"
+    follow(client, "patch-batches", batch.id, live, commands=commands, cancel=cancel)
     ended = client.batch(batch.id)
     if as_json:
         event = {"event": END, "id": ended.id, "state": ended.state, "summary": ended.summary}

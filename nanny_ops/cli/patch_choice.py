@@ -8,21 +8,21 @@ from typing import Any
 from nanny_ops.errors import SettingsError
 
 #: Separators; none of them occurs in a name of a package, guest, tag, pool or node.
-_BETWEEN = re.compile(r"""[\s,;"'\ufeff]+""")
+_SEPARATORS = re.compile(r"""[\s,;"'\ufeff]+""")
 RANGE = re.compile(r"\d+-\d+")
 FAILURES = ("must-succeed", "ignore", "always")
 PROBES = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, command:WORDS, load:MOST or services"
 
 
-def words(given: Iterable[str] | None) -> list[str]:
+def split_values(given: Iterable[str] | None) -> list[str]:
     """Return the values of a repeatable option; each may be a list, as copied from a spreadsheet or a file."""
-    return [word for text in given or () for word in _BETWEEN.split(text) if word]
+    return [word for text in given or () for word in _SEPARATORS.split(text) if word]
 
 
 def numbers(given: Iterable[str] | None) -> dict[str, Any]:
     """Return ``vmids`` and ``ranges`` of texts such as ``100`` and ``100-120``. Raises SettingsError."""
     found: dict[str, Any] = {"vmids": [], "ranges": []}
-    for word in words(given):
+    for word in split_values(given):
         if RANGE.fullmatch(word):
             found["ranges"].append(word)
         elif word.isdecimal():

@@ -15,155 +15,168 @@ from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.patch_view import follow
 from nanny_ops.cli.patch_wait import Waiter
-from nanny_ops.cli.short_id import completing
+from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
 from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
 
-WHICH, HOW, AROUND = "Targets", "How", "Around it"
+TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "How", "Around it"
 Words = list[str] | None
 
 
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
 ONLY_HELP = "Only these packages; repeatable or comma-separated."
 #: Options whose names and values are those of the order.
-AS_TYPED = (
+PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
     "backup_storage", "rollback", "snapshot_keep", "start_stopped",
 )  # fmt: skip
 
 
 @dataclass(frozen=True, kw_only=True)
-class Typed:
+class RawOptions:
     """Every option of the command, as typed."""
 
     agent: Annotated[str, typer.Option(help="The agent's host name or id; not needed with --guest.")] = ""
     guest: Annotated[str, typer.Option("--guest", "--lxc", help="One guest: its number or name.")] = ""
-    vmid: Annotated[Words, typer.Option(help="Guests by number: 100, or 100-120.", rich_help_panel=WHICH)] = None
-    name: Annotated[Words, typer.Option(help="By name; 'web*' is a pattern.", rich_help_panel=WHICH)] = None
-    tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=WHICH)] = None
-    pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=WHICH)] = None
-    node: Annotated[Words, typer.Option(help="On a node.", rich_help_panel=WHICH)] = None
-    cluster: Annotated[Words, typer.Option(help="In a cluster.", rich_help_panel=WHICH)] = None
-    os: Annotated[Words, typer.Option(help="By distribution or family.", rich_help_panel=WHICH)] = None
-    kind: Annotated[Words, one_of(("host", "lxc", "qemu"), "By kind; guests by default", rich_help_panel=WHICH)] = None
+    vmid: Annotated[Words, typer.Option(help="Guests by number: 100, or 100-120.", rich_help_panel=TARGETS_PANEL)] = (
+        None
+    )
+    name: Annotated[Words, typer.Option(help="By name; 'web*' is a pattern.", rich_help_panel=TARGETS_PANEL)] = None
+    tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=TARGETS_PANEL)] = None
+    pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=TARGETS_PANEL)] = None
+    node: Annotated[Words, typer.Option(help="On a node.", rich_help_panel=TARGETS_PANEL)] = None
+    cluster: Annotated[Words, typer.Option(help="In a cluster.", rich_help_panel=TARGETS_PANEL)] = None
+    os: Annotated[Words, typer.Option(help="By distribution or family.", rich_help_panel=TARGETS_PANEL)] = None
+    kind: Annotated[
+        Words, one_of(("host", "lxc", "qemu"), "By kind; guests by default", rich_help_panel=TARGETS_PANEL)
+    ] = None
     security_updates: Annotated[
-        bool, typer.Option("--security-updates", help="With known security updates.", rich_help_panel=WHICH)
+        bool, typer.Option("--security-updates", help="With known security updates.", rich_help_panel=TARGETS_PANEL)
     ] = False
-    updates: Annotated[str, one_of(("security", "any", "unknown"), "With known updates", rich_help_panel=WHICH)] = ""
-    every: Annotated[bool, typer.Option("--all", help="All guests.", rich_help_panel=WHICH)] = False
+    updates: Annotated[
+        str, one_of(("security", "any", "unknown"), "With known updates", rich_help_panel=TARGETS_PANEL)
+    ] = ""
+    every: Annotated[bool, typer.Option("--all", help="All guests.", rich_help_panel=TARGETS_PANEL)] = False
     preview: Annotated[
-        bool, typer.Option("--preview", help="Only list the selected targets.", rich_help_panel=WHICH)
+        bool, typer.Option("--preview", help="Only list the selected targets.", rich_help_panel=TARGETS_PANEL)
     ] = False
-    exclude_vmid: Annotated[Words, typer.Option(help="Exclude guests by ID.", rich_help_panel=WHICH)] = None
-    exclude_name: Annotated[Words, typer.Option(help="Exclude by name.", rich_help_panel=WHICH)] = None
-    exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=WHICH)] = None
-    exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=WHICH)] = None
-    exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=WHICH)] = None
+    exclude_vmid: Annotated[Words, typer.Option(help="Exclude guests by ID.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_name: Annotated[Words, typer.Option(help="Exclude by name.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
     apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Install updates, or only list them.")] = False
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     only: Annotated[Words, typer.Option(help=ONLY_HELP)] = None
     security_only: Annotated[
-        bool, typer.Option("--security-only", help="Only security updates.", rich_help_panel=HOW)
+        bool, typer.Option("--security-only", help="Only security updates.", rich_help_panel=METHOD_PANEL)
     ] = False
     dist_upgrade: Annotated[
-        bool, typer.Option("--dist-upgrade", help="Allow removal of packages.", rich_help_panel=HOW)
+        bool, typer.Option("--dist-upgrade", help="Allow removal of packages.", rich_help_panel=METHOD_PANEL)
     ] = False
     autoremove: Annotated[
-        bool, typer.Option("--autoremove", help="Remove unused dependencies.", rich_help_panel=HOW)
+        bool, typer.Option("--autoremove", help="Remove unused dependencies.", rich_help_panel=METHOD_PANEL)
     ] = False
     conffiles: Annotated[
         str,
         one_of(
             get_args(Conffiles),
             "Modified config files: keep them, or hold their packages",
-            rich_help_panel=HOW,
+            rich_help_panel=METHOD_PANEL,
         ),
     ] = "keep"
-    repair: Annotated[bool, typer.Option("--repair", help="Repair an interrupted run first.", rich_help_panel=HOW)] = (
-        False
-    )
-    lock_timeout: Annotated[int, typer.Option(min=0, help="Seconds to wait for a lock.", rich_help_panel=HOW)] = (
-        DEFAULT_LOCK_TIMEOUT
-    )
+    repair: Annotated[
+        bool, typer.Option("--repair", help="Repair an interrupted run first.", rich_help_panel=METHOD_PANEL)
+    ] = False
+    lock_timeout: Annotated[
+        int, typer.Option(min=0, help="Seconds to wait for a lock.", rich_help_panel=METHOD_PANEL)
+    ] = DEFAULT_LOCK_TIMEOUT
     as_shown: Annotated[
         str,
         typer.Option(
             help="Install only what this dry run listed.",
-            callback=completing("patches"),
-            rich_help_panel=HOW,
+            callback=prefix_callback("patches"),
+            rich_help_panel=METHOD_PANEL,
         ),
     ] = ""
     script: Annotated[
         str,
         typer.Option(
             help="A script's id; by default the shipped one for the target.",
-            callback=completing("scripts"),
-            rich_help_panel=HOW,
+            callback=prefix_callback("scripts"),
+            rich_help_panel=METHOD_PANEL,
         ),
     ] = ""
-    script_args: Annotated[str, typer.Option(help="Further arguments for the script.", rich_help_panel=HOW)] = ""
-    timeout: Annotated[int, typer.Option(min=1, help="Seconds the script may run.", rich_help_panel=HOW)] = (
+    script_args: Annotated[
+        str, typer.Option(help="Further arguments for the script.", rich_help_panel=METHOD_PANEL)
+    ] = ""
+    timeout: Annotated[int, typer.Option(min=1, help="Seconds the script may run.", rich_help_panel=METHOD_PANEL)] = (
         DEFAULT_TIMEOUT
     )
     expires_at: Annotated[
-        str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).", rich_help_panel=HOW)
+        str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).", rich_help_panel=METHOD_PANEL)
     ] = ""
     protect: Annotated[
         str,
-        one_of(get_args(Protect), "A way back", rich_help_panel=AROUND),
+        one_of(get_args(Protect), "A way back", rich_help_panel=SAFETY_PANEL),
     ] = "none"
     backup_max_age: Annotated[
-        int, typer.Option(min=0, help="Maximum age of a backup, in hours.", rich_help_panel=AROUND)
+        int, typer.Option(min=0, help="Maximum age of a backup, in hours.", rich_help_panel=SAFETY_PANEL)
     ] = 24
-    backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=AROUND)] = ""
+    backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=SAFETY_PANEL)] = ""
     snapshot_keep: Annotated[
-        int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=AROUND)
+        int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
     ] = None
     snapshot_max_age: Annotated[
-        int | None, typer.Option(min=0, max=8760, help="Hours to keep them.", rich_help_panel=AROUND)
+        int | None, typer.Option(min=0, max=8760, help="Hours to keep them.", rich_help_panel=SAFETY_PANEL)
     ] = None
-    rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=AROUND)] = "auto"
+    rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=SAFETY_PANEL)] = "auto"
     start_stopped: Annotated[
-        bool, typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=AROUND)
+        bool,
+        typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=SAFETY_PANEL),
     ] = False
-    bake: Annotated[int, typer.Option(min=0, help="Seconds to wait before health checks.", rich_help_panel=AROUND)] = 0
+    bake: Annotated[
+        int, typer.Option(min=0, help="Seconds to wait before health checks.", rich_help_panel=SAFETY_PANEL)
+    ] = 0
     pre_hook: Annotated[
         Words,
         typer.Option(
-            help="SCRIPT or SCRIPT:ignore, run before.", callback=completing("scripts"), rich_help_panel=AROUND
+            help="SCRIPT or SCRIPT:ignore, run before.",
+            callback=prefix_callback("scripts"),
+            rich_help_panel=SAFETY_PANEL,
         ),
     ] = None
     post_hook: Annotated[
         Words,
         typer.Option(
             help="SCRIPT, SCRIPT:ignore or SCRIPT:always, run after.",
-            callback=completing("scripts"),
-            rich_help_panel=AROUND,
+            callback=prefix_callback("scripts"),
+            rich_help_panel=SAFETY_PANEL,
         ),
     ] = None
-    probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=AROUND)] = None
+    probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=SAFETY_PANEL)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
     wait: Annotated[
-        bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=AROUND)
+        bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=SAFETY_PANEL)
     ] = False
-    quiet: Annotated[bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=AROUND)] = (
-        False
-    )
+    quiet: Annotated[
+        bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=SAFETY_PANEL)
+    ] = False
     as_json: AsJson = False
 
 
 def run(**given: Any) -> None:
     """Order a dry run, or with --apply an update, on one target or a selection."""
-    typed = Typed(**given)
+    typed = RawOptions(**given)
     if (typed.wait or typed.quiet) and (typed.watch or typed.preview):
         raise SettingsError("--wait and --quiet go with neither --watch nor --preview; leave one out.")
     if typed.quiet and typed.as_json:
         raise SettingsError("--quiet prints no result; use --wait with --json.")
-    order, select, less = parse(typed)
-    if not (typed.every or typed.preview or less) and _is_single(select, typed.guest):
+    order, select, exclusions = parse(typed)
+    if not (typed.every or typed.preview or exclusions) and _is_single(select, typed.guest):
         guest = typed.guest or str((select.get("vmids") or [""])[0])
         bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
         _run_one(typed, guest, order | bound)
@@ -172,34 +185,34 @@ def run(**given: Any) -> None:
         raise SettingsError("--as-shown is for one target: give --guest, or --agent for a host.")
     if typed.guest:
         raise SettingsError("--guest is for one guest; with selection options give --vmid or --name.")
-    body = {"order": order, "select": select, "exclude": less, "all": typed.every, "dry": typed.preview}
+    body = {"order": order, "select": select, "exclude": exclusions, "all": typed.every, "dry": typed.preview}
     _run_many(typed, body)
 
 
 #: typer reads the options of a command from its signature: here they are the fields of a class.
-HINTS = get_type_hints(Typed, include_extras=True)
+HINTS = get_type_hints(RawOptions, include_extras=True)
 run.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
     [
         inspect.Parameter(
             field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=HINTS[field.name]
         )
-        for field in fields(Typed)
+        for field in fields(RawOptions)
     ]
 )
 run.__annotations__ = HINTS
 
 
-def parse(typed: Typed) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
+def parse(typed: RawOptions) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
     """Return the terms of the order, the selection and the exclusion. Raises SettingsError."""
-    return _order(typed), _select(typed), _less(typed)
+    return _order(typed), _select(typed), _exclusions(typed)
 
 
-def _order(typed: Typed) -> dict[str, Any]:
+def _order(typed: RawOptions) -> dict[str, Any]:
     hooks = [choice.hook("pre", text) for text in typed.pre_hook or ()]
     return {
         "mode": "apply" if typed.apply else "dry-run",
-        "exclude": choice.words(typed.exclude),
-        "only": choice.words(typed.only),
+        "exclude": choice.split_values(typed.exclude),
+        "only": choice.split_values(typed.only),
         "script_id": typed.script,
         "timeout_seconds": typed.timeout,
         "lock_timeout_seconds": typed.lock_timeout,
@@ -208,11 +221,11 @@ def _order(typed: Typed) -> dict[str, Any]:
         "bake_seconds": typed.bake,
         "hooks": [*hooks, *(choice.hook("post", text) for text in typed.post_hook or ())],
         "probes": [choice.probe(text) for text in typed.probe or ()],
-        **{name: getattr(typed, name) for name in AS_TYPED},
+        **{name: getattr(typed, name) for name in PASSED_THROUGH},
     }
 
 
-def _select(typed: Typed) -> dict[str, Any]:
+def _select(typed: RawOptions) -> dict[str, Any]:
     named = {
         "names": typed.name,
         "tags": typed.tag,
@@ -223,20 +236,20 @@ def _select(typed: Typed) -> dict[str, Any]:
         "kinds": typed.kind,
     }
     updates = typed.updates or ("security" if typed.security_updates else "")
-    return {**_given(named), **choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
+    return {**_split_options(named), **choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
 
 
-def _less(typed: Typed) -> dict[str, Any]:
+def _exclusions(typed: RawOptions) -> dict[str, Any]:
     named = {
         "names": typed.exclude_name,
         "tags": typed.exclude_tag,
         "pools": typed.exclude_pool,
         "nodes": typed.exclude_node,
     }
-    return {**_given(named), **choice.numbers(typed.exclude_vmid)}
+    return {**_split_options(named), **choice.numbers(typed.exclude_vmid)}
 
 
-def _run_one(typed: Typed, guest: str, order: dict[str, Any]) -> None:
+def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         agent_id, vmid = resolve_target(client, agent, guest)
@@ -251,7 +264,7 @@ def _run_one(typed: Typed, guest: str, order: dict[str, Any]) -> None:
             typer.echo(operation.id)
 
 
-def _run_many(typed: Typed, body: dict[str, Any]) -> None:
+def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     """Place a batch; the exit code is 4 if no target matches."""
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
@@ -284,5 +297,5 @@ def _is_single(select: dict[str, Any], guest: str) -> bool:
     return not select or (not guest and set(select) == {"vmids"} and len(select["vmids"]) == 1)
 
 
-def _given(named: dict[str, Words]) -> dict[str, list[str]]:
-    return {field: choice.words(given) for field, given in named.items() if given}
+def _split_options(named: dict[str, Words]) -> dict[str, list[str]]:
+    return {field: choice.split_values(given) for field, given in named.items() if given}

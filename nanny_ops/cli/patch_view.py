@@ -8,7 +8,7 @@ from typing import Any
 import typer
 
 from nanny_ops.cli import agent as agents
-from nanny_ops.cli.live import Followed, Live
+from nanny_ops.cli.live import FollowedOrder, Live
 from nanny_ops.cli.live import follow as live_follow
 from nanny_ops.cli.table import age, moment, show, show_one
 from nanny_ops.cli.target_name import Places
@@ -21,8 +21,14 @@ from nanny_ops.protocol.progress import Meter, planned
 from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
-DIFFERENT = {"package": "name", "shown": "shown", "done": "done", "why": "why", "because": "reason"}
-LEFT = {"package": "name", "installed": "old_version", "available": "version", "why": "why", "because": "reason"}
+DIFFERENCE_COLUMNS = {"package": "name", "shown": "shown", "done": "done", "why": "why", "because": "reason"}
+SKIPPED_COLUMNS = {
+    "package": "name",
+    "installed": "old_version",
+    "available": "version",
+    "why": "why",
+    "because": "reason",
+}
 
 
 def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
@@ -34,18 +40,18 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
     def idle() -> None:
         seen = client.patch(operation.id)
         if seen.status == Status.PENDING:
-            live.say(why_idle(seen, client.agent(seen.agent_id)))
+            live.print_message(idle_notice(seen, client.agent(seen.agent_id)))
 
     places = Places(client, [operation.target])
-    followed = Followed(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
+    followed = FollowedOrder(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
     live = Live({operation.id: followed}, as_json=as_json, idle=idle)
-    again, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
-    live_follow(client, "patches", operation.id, live, again=again, cancel=cancel)
+    commands, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
+    live_follow(client, "patches", operation.id, live, commands=commands, cancel=cancel)
     ended = client.patch(operation.id)
     if as_json:
         print(json.dumps({"event": END, "id": ended.id, "operation": asdict(ended)}), flush=True)
     else:
-        show_order(ended, as_json=False, where=places.whole(ended.agent_id, ended.target))
+        show_order(ended, as_json=False, where=places.with_host(ended.agent_id, ended.target))
     if ended.outcome not in set(GOOD):
         raise typer.Exit(1)
 
@@ -66,7 +72,7 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         print()
         show(
             [asdict(difference) for difference in operation.differences],
-            DIFFERENT,
+            DIFFERENCE_COLUMNS,
             as_json=False,
             title="Differences from the dry run",
         )
@@ -76,8 +82,10 @@ def _title(operation: PatchOperation) -> str:
     """Return the heading of the package list: a guest that was rolled back has its old packages again."""
     if operation.mode != "apply":
         return "Packages that would change"
-    back = operation.outcome == "rolled_back" or (operation.report is not None and operation.report.rolled_back)
-    return "Packages rolled back" if back else "Packages changed"
+    is_rolled_back = operation.outcome == "rolled_back" or (
+        operation.report is not None and operation.report.rolled_back
+    )
+    return "Packages rolled back" if is_rolled_back else "Packages changed"
 
 
 def summary(operation: PatchOperation) -> dict[str, Any]:
@@ -140,12 +148,12 @@ def _show_report(report: PatchReport) -> None:
         show_one(fields, as_json=False)
     if report.left:
         print()
-        show([asdict(package) for package in report.left], LEFT, as_json=False, title="Packages left")
+        show([asdict(package) for package in report.left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
 
 
 def _shield(shield: Protection) -> str:
-    there = shield.kept and not shield.removed_since
-    return f"{shield.kind} {shield.name}" + ("" if there else ", which no longer exists")
+    exists = shield.kept and not shield.removed_since
+    return f"{shield.kind} {shield.name}" + ("" if exists else ", which no longer exists")
 
 
 def _silence(operation: PatchOperation) -> str | None:
@@ -165,7 +173,7 @@ def kept(operation: PatchOperation) -> str | None:
     )
 
 
-def why_idle(operation: PatchOperation, agent: Mapping[str, Any]) -> str:
+def idle_notice(operation: PatchOperation, agent: Mapping[str, Any]) -> str:
     """Return the notice that the agent has not fetched an order, with the agent's state and what to do."""
     seen = f"last seen {age(agent['last_seen'])}" if agent["last_seen"] else "never seen"
     return (

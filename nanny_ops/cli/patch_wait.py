@@ -48,7 +48,7 @@ class Waiter:
 
     def for_order(self, order_id: str, name: str) -> None:
         """Wait for one order; ``name`` is its target as the user called it."""
-        with _following(order_id):
+        with _report_if_interrupted(order_id):
             self.client.wait(order_id)
             ended = self.client.patch(order_id)
         if not self.quiet:
@@ -58,7 +58,7 @@ class Waiter:
     def for_batch(self, batch: PatchBatch) -> None:
         """Wait for all orders of a batch."""
         codes = []
-        with _following(batch.id):
+        with _report_if_interrupted(batch.id):
             if batch.placed:
                 for _ in self.client.watch("patch-batches", batch.id):
                     continue
@@ -88,7 +88,7 @@ def code_of(ended: PatchOperation) -> int:
 
 
 @contextmanager
-def _following(key: str) -> Iterator[None]:
+def _report_if_interrupted(key: str) -> Iterator[None]:
     """Report that an order keeps running if the wait for it ends early."""
     try:
         yield

@@ -8,7 +8,7 @@ import typer
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, printable, show, show_one
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReportDetail
 
@@ -37,13 +37,13 @@ def list_reports(
     limit: Limit = 50,
 ) -> None:
     """List reports, newest first."""
-    narrower = {"outcome": "changed", "check": "true"} if drift else {"outcome": outcome}
+    filters = {"outcome": "changed", "check": "true"} if drift else {"outcome": outcome}
     with connect() as client:
-        show(client.play_reports(limit, playbook=playbook, **narrower), COLUMNS, as_json=as_json)
+        show(client.play_reports(limit, playbook=playbook, **filters), COLUMNS, as_json=as_json)
 
 
 @app.command("show")
-def show_report(report: Annotated[str, whole_id("REPORT", "play-reports")], as_json: AsJson = False) -> None:
+def show_report(report: Annotated[str, id_argument("REPORT", "play-reports")], as_json: AsJson = False) -> None:
     """Show a report, with its diffs if the play sent any."""
     with connect() as client:
         found = client.play_report(report)

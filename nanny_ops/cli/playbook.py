@@ -14,7 +14,7 @@ from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Live, follow, playbook_line
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -45,7 +45,7 @@ RUNS: dict[str, Column] = {
     "when": ("created_at", age),
 }
 HOSTS = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ignored")
-Key = Annotated[str, whole_id("RUN", "playbook-runs")]
+Key = Annotated[str, id_argument("RUN", "playbook-runs")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it to its end; exit code 1 on failure.")]
 #: Number of host names to show.
 HOSTS_SHOWN = 5
@@ -221,8 +221,8 @@ def _json(text: str) -> Any:
 
 
 def _watch(client: Client, run: PlaybookRun, *, as_json: bool) -> None:
-    again, cancel = f"nanny-ops playbook log {run.id} --watch", f"nanny-ops playbook cancel {run.id}"
-    follow(client, "playbook-runs", run.id, Live({}, as_json=as_json), again=again, cancel=cancel)
+    commands, cancel = f"nanny-ops playbook log {run.id} --watch", f"nanny-ops playbook cancel {run.id}"
+    follow(client, "playbook-runs", run.id, Live({}, as_json=as_json), commands=commands, cancel=cancel)
     ended = client.playbook_run(run.id)
     if as_json:
         print(json.dumps(asdict(ended)), flush=True)

@@ -5,25 +5,25 @@ import typer
 from nanny_ops.errors import SettingsError
 
 
-def confirm(question: str, instead: str = "--yes") -> bool:
+def confirm(question: str, alternative: str = "--yes") -> bool:
     """Ask for yes or no, no by default. Raises SettingsError if there is no input, naming the option to give."""
     try:
         return typer.confirm(question, default=False, err=True)
     except typer.Abort as error:
-        raise _unanswered(error, instead) from None
+        raise _unanswered(error, alternative) from None
 
 
-def ask(question: str, instead: str, *, hidden: bool = False) -> str:
+def ask(question: str, alternative: str, *, hidden: bool = False) -> str:
     """Ask for a text. Raises SettingsError if there is no input, naming the option to give."""
     try:
         answer: str = typer.prompt(question, hide_input=hidden, err=True)
     except typer.Abort as error:
-        raise _unanswered(error, instead) from None
+        raise _unanswered(error, alternative) from None
     return answer
 
 
-def _unanswered(error: typer.Abort, instead: str) -> Exception:
+def _unanswered(error: typer.Abort, alternative: str) -> Exception:
     """Return the same error for Ctrl-C, and another one for the end of standard input."""
     if isinstance(error.__context__, KeyboardInterrupt):
         return typer.Exit(130)
-    return SettingsError(f"No input to read an answer from; give {instead}.")
+    return SettingsError(f"No input to read an answer from; give {alternative}.")

@@ -12,7 +12,7 @@ from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.detail import show_detail
 from nanny_ops.cli.list_follower import Every, Watched, follow
-from nanny_ops.cli.short_id import match, whole_id
+from nanny_ops.cli.short_id import id_argument, match
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show
 from nanny_ops.cli.upkeep import waiting
 from nanny_ops.client import Client
@@ -254,7 +254,7 @@ def list_tasks(
 
 @task.command("show")
 def show_task(
-    name: Annotated[str, whole_id("TASK", "proxmox/tasks", text="UPID, id or unique id prefix.")],
+    name: Annotated[str, id_argument("TASK", "proxmox/tasks", text="UPID, id or unique id prefix.")],
     as_json: AsJson = False,
 ) -> None:
     """Show a task that failed."""

@@ -13,7 +13,7 @@ from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.order import follow_order, show_orders, show_status
 from nanny_ops.cli.patch_run import resolve_target
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, moment, show_one
 from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
@@ -23,7 +23,7 @@ from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, LONGEST_TIMEOUT, SHORTEST
 from nanny_ops.protocol.watch import END
 
 app = Noun("Reboot hosts and guests.")
-Order = Annotated[str, whole_id("ORDER", "reboots")]
+Order = Annotated[str, id_argument("ORDER", "reboots")]
 
 
 @app.command("run")
@@ -96,7 +96,7 @@ def show_reboot(order: Order, as_json: AsJson = False) -> None:
         message = (
             asdict(found)
             if as_json
-            else summary(found, Places(client, [found.target]).whole(found.agent_id, found.target))
+            else summary(found, Places(client, [found.target]).with_host(found.agent_id, found.target))
         )
     show_one(message, as_json=as_json)
 

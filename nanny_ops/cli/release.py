@@ -10,7 +10,7 @@ import typer
 from nanny_ops.cli import offline_key
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.signing_key import passphrase
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show, show_one
 from nanny_ops.errors import Conflict, SettingsError
@@ -25,7 +25,7 @@ COLUMNS: dict[str, Column] = {
     "added": ("created_at", age),
 }
 
-Release = Annotated[str, whole_id("RELEASE", "releases")]
+Release = Annotated[str, id_argument("RELEASE", "releases")]
 
 
 @app.command("add")

@@ -16,7 +16,7 @@ from nanny_ops.machine.light_httpx import httpx
 #: The route that exchanges a refresh token for new tokens.
 PATH = "/api/auth/refresh"
 #: Seconds before its expiry in which a token is renewed: a request with a large body cannot be sent twice.
-AHEAD = 60.0
+RENEWAL_MARGIN = 60.0
 Flow = Generator[httpx.Request, httpx.Response, None]
 
 
@@ -41,13 +41,13 @@ class Renewal(httpx.Auth):
 
     def _is_old(self) -> bool:
         """Return whether the stored token is about to expire; checked once, since the two clocks may differ."""
-        return not self._looked and float(claims(self._credential.token).get("exp", 0)) - self._clock() < AHEAD
+        return not self._looked and float(claims(self._credential.token).get("exp", 0)) - self._clock() < RENEWAL_MARGIN
 
     def _renew(self) -> Generator[httpx.Request, httpx.Response, bool]:
         """Get another token; False where the session is over, or the login file holds another one by now."""
         if not self._path.exists():  # signed out by another program
             return False
-        with private_file.alone(self._path):
+        with private_file.locked(self._path):
             kept = login_file.read(self._path)
             if kept is None or not _same(kept, self._credential):
                 return False

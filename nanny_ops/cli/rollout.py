@@ -12,7 +12,7 @@ from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_batch import format_counts
 from nanny_ops.cli.rollout_terms import PANEL, to_terms, with_terms
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -34,7 +34,7 @@ ACTIONS: dict[RolloutAction, str] = {
     "skip-ring": "Skip the rest of the current ring and its bake time.",
     "abort": "End it for good; running orders finish.",
 }
-Key = Annotated[str, whole_id("ROLLOUT", "rollouts")]
+Key = Annotated[str, id_argument("ROLLOUT", "rollouts")]
 Title = Annotated[str, typer.Argument(metavar="NAME")]
 Window = Annotated[str, typer.Option(help="Work only in this window.")]
 Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]

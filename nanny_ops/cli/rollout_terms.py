@@ -11,7 +11,7 @@ import typer
 from nanny_ops.cli import patch_choice, patch_run
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.duration import parse_duration
-from nanny_ops.cli.patch_run import HOW, Words
+from nanny_ops.cli.patch_run import METHOD_PANEL, Words
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.rollout import RebootRule
 
@@ -24,12 +24,12 @@ NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failur
 
 
 @dataclass(frozen=True, kw_only=True)
-class Terms(patch_run.Typed):
+class Terms(patch_run.RawOptions):
     """The options, as typed."""
 
     # Common options in "patch run"; here the help has no room for them.
-    exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=HOW)] = None
-    only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=HOW)] = None
+    exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=METHOD_PANEL)] = None
+    only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=METHOD_PANEL)] = None
     ring: Annotated[Words, typer.Option(help=f"The next ring, with commas: {RING}.", rich_help_panel=PANEL)] = None
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
     reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
@@ -78,7 +78,7 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
         "wait_seconds": parse_duration(typed.max_wait),
         "approvers": typed.approvers,
         "approval_hours": typed.approval_hours,
-        **({"service_tags": patch_choice.words(typed.service_tag)} if typed.service_tag else {}),
+        **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
     }
 
 

@@ -49,7 +49,7 @@ TARGETS: dict[str, Column] = {
     "reason": "reason",
 }
 #: Targets that a warning names, and that ``show`` lists of each state.
-NAMED, LISTED = 5, 20
+MAX_NAMED, MAX_LISTED = 5, 20
 
 
 def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
@@ -64,9 +64,11 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
         title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{accept}{bake}"
         _section(title, [_planned(target) for target in ring.targets], PLANNED)
     _section("Packages", [{**asdict(item), "count": len(names)} for item, names in plan.packages().items()], PACKAGES)
-    warnings = [{"count": len(names), "names": names[:NAMED], "text": text} for text, names in plan.warnings().items()]
+    warnings = [
+        {"count": len(names), "names": names[:MAX_NAMED], "text": text} for text, names in plan.warnings().items()
+    ]
     _section("Warnings", warnings, {"targets": "count", "such as": "names", "warning": "text"})
-    _section("Left out", [{**asdict(target), "where": _called(target)} for target in plan.skipped], SKIPPED)
+    _section("Left out", [{**asdict(target), "where": _target_label(target)} for target in plan.skipped], SKIPPED)
     reboots, end = Counter(target.reboot for target in targets), plan.estimated_end
     summary = {
         "plan": plan.hash[:12],
@@ -103,7 +105,9 @@ def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     print()
     show([asdict(ring) for ring in rollout.rings], RINGS, as_json=False)
     states = [state for state in ("failed", "missed", "running") if state in rollout.counts]
-    if notable := [target for state in states for target in client.rollout_targets(rollout.id, LISTED, state=state)]:
+    if notable := [
+        target for state in states for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)
+    ]:
         print()
         show_targets(rollout, notable)
 
@@ -112,7 +116,11 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
     """Print targets, each with its last order."""
     rows = [
         asdict(target)
-        | {"where": _called(target), "ring": rollout.rings[target.ring].name, "order": [*target.orders.values()][-1:]}
+        | {
+            "where": _target_label(target),
+            "ring": rollout.rings[target.ring].name,
+            "order": [*target.orders.values()][-1:],
+        }
         for target in targets
     ]
     show(rows, TARGETS, as_json=False)
@@ -147,7 +155,7 @@ def _section(title: str, rows: Sequence[dict[str, Any]], columns: dict[str, Colu
 
 def _planned(target: PlannedTarget) -> dict[str, Any]:
     return vars(target) | {
-        "where": _called(target),
+        "where": _target_label(target),
         "count": "unknown" if target.packages is None else len(target.packages),
         "age": age(target.dry_run_at) or "never",
         "protection": target.protection + ("?" if target.protection_gap and target.protection != "none" else ""),
@@ -156,5 +164,5 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
     }
 
 
-def _called(target: PlannedTarget | RolloutTarget | Skipped) -> str:
+def _target_label(target: PlannedTarget | RolloutTarget | Skipped) -> str:
     return f"{target.target.partition(':')[2]} {target.name}".strip()

@@ -54,7 +54,7 @@ def add(
     **given: Any,
 ) -> None:
     """Create a schedule; it runs at once if its window is open."""
-    own = _given(name=schedule, window=window, description=description, offline=offline)
+    own = _without_none(name=schedule, window=window, description=description, offline=offline)
     request = to_terms(given) | own | {"maintenance": schedule_option.to_maintenance(None, _typed(context))}
     if not (request["select"] or request["all"]):
         raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
@@ -102,14 +102,14 @@ def change(
     typed = _typed(context)
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
     names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
-    words = [word.lstrip("-") for word in patch_choice.words(unset)]
+    words = [word.lstrip("-") for word in patch_choice.split_values(unset)]
     if unknown := [word for word in words if word not in names]:
         raise SettingsError(f"--unset: {refusal(unknown[0], names)}")
     reset = [names[word] for word in words]
     with connect() as client:
         old = asdict(client.schedule(schedule))
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
-        request |= _given(name=rename, window=window, description=description, offline=offline)
+        request |= _without_none(name=rename, window=window, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
         schedule_option.apply_terms(request, typed, reset)
         show_schedule(client.replace_schedule(old["id"], request), as_json=as_json)
@@ -201,7 +201,7 @@ def remove(schedule: Name) -> None:
     typer.echo(f"The schedule {schedule} was removed.")
 
 
-def _given(**values: Any) -> dict[str, Any]:
+def _without_none(**values: Any) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 

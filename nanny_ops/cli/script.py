@@ -11,7 +11,7 @@ import typer
 from nanny_ops.cli import offline_key, text_input
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.signing_key import passphrase
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show, show_one
 from nanny_ops.errors import Conflict
@@ -25,7 +25,7 @@ COLUMNS: dict[str, Column] = {
     "about": "description",
 }
 
-Script = Annotated[str, whole_id("SCRIPT", "scripts")]
+Script = Annotated[str, id_argument("SCRIPT", "scripts")]
 
 
 @app.command("add")

@@ -8,7 +8,7 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import CloseCode, Frame, Opcode
 from websockets.protocol import State
 
-from nanny_ops.control.api.socket_frame import SEND_AT_ONCE
+from nanny_ops.control.api.socket_frame import SEND_NOW
 
 #: Seconds in which a client may still send after a fatal error.
 LINGER = 2.0
@@ -77,7 +77,7 @@ class SocketProtocol(WebSocketsSansIOProtocol):
 
     async def run_asgi(self) -> None:
         """Run the application; then drop a client that does not read, for which closing would wait forever."""
-        self.scope["extensions"][SEND_AT_ONCE] = {"send": self.send_at_once}
+        self.scope["extensions"][SEND_NOW] = {"send": self.send_at_once}
         await super().run_asgi()
         if not self.disconnected and self.transport.get_write_buffer_size():
             self.loop.call_later(self.close_timeout, self.transport.abort)

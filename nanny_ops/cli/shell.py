@@ -12,7 +12,7 @@ from typing import Any
 
 from nanny_ops.errors import SettingsError
 
-PROGRAM, ASKED, FILES = "nanny-ops", "_NANNY_OPS_COMPLETE", ":files"
+PROGRAM, COMPLETE_VARIABLE, FILES = "nanny-ops", "_NANNY_OPS_COMPLETE", ":files"
 BASH = r"""_nanny_ops() {
     mapfile -t COMPREPLY < <(_NANNY_OPS_COMPLETE=bash "${1/#\~/$HOME}" "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
     if [ "${COMPREPLY[0]-}" = :files ]; then
@@ -101,22 +101,22 @@ def _line(value: str, about: str, shell: str, incomplete: str) -> str:
 
 
 def _add_line(path: Path, line: str) -> None:
-    there = path.read_text(errors="surrogateescape") if path.exists() else ""
-    if line not in there.splitlines():
-        gap = "" if there.endswith("\n") or not there else "\n"
+    content = path.read_text(errors="surrogateescape") if path.exists() else ""
+    if line not in content.splitlines():
+        gap = "" if content.endswith("\n") or not content else "\n"
         with path.open("a") as file:
             file.write(f"{gap}{line}\n")
 
 
 def _known(shell: str) -> str:
     if not shell:
-        shell = _calling()
+        shell = _detect_shell()
     if shell not in SCRIPTS:
         raise SettingsError(f"There is no completion for '{shell}'; choose bash, zsh or fish.")
     return shell
 
 
-def _calling() -> str:
+def _detect_shell() -> str:
     import shellingham
 
     try:

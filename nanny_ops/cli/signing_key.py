@@ -9,7 +9,7 @@ import typer
 from nanny_ops.cli import offline_key, prompt
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, age, show, show_one
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.signature import KEY_SIZE, decode, key_message
@@ -22,7 +22,7 @@ COLUMNS: dict[str, Column] = {
     "added": ("added_at", age),
     "retired": ("retired_at", age),
 }
-KeyName = Annotated[str, whole_id("KEY", "signing-keys", text="The key's id, as in the list.")]
+KeyName = Annotated[str, id_argument("KEY", "signing-keys", text="The key's id, as in the list.")]
 
 
 def passphrase() -> str:

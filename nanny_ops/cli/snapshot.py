@@ -33,7 +33,7 @@ COLUMNS: dict[str, Column] = {
     "why": "why",
 }
 REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
-SPARED: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
+KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 HOURS = {"h": 1, "d": 24, "w": 168}
 _AGE = re.compile(r"(\d{1,6})([hdw]?)")
 Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only of this guest: its number, name or id.")]
@@ -115,7 +115,7 @@ def hours(text: str) -> int | None:
 
 def summary(row: SnapshotRow) -> dict[str, Any]:
     """Return the main fields of a snapshot; --json has the rest."""
-    looked = f", as of {age(row.checked_at)}" if row.checked_at else ""
+    as_of = f", as of {age(row.checked_at)}" if row.checked_at else ""
     return {
         row.kind: row.name,
         "id": row.id,
@@ -123,7 +123,7 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "node": row.node,
         "storage": row.storage,
         "state": row.state,
-        "is there": (flag(row.there) or "nobody knows") + looked,
+        "is there": (flag(row.there) or "nobody knows") + as_of,
         "why": row.why,
         "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
         "before": row.operation_id,
@@ -146,7 +146,7 @@ def _print_pruning(answer: Pruning) -> None:
         typer.echo("There is nothing to remove.")
     if answer.spared:
         print()
-        show([asdict(snapshot) for snapshot in answer.spared], SPARED, as_json=False, title="Not removed")
+        show([asdict(snapshot) for snapshot in answer.spared], KEPT_COLUMNS, as_json=False, title="Not removed")
 
 
 def _removals(order: Prune, *, dry: bool) -> list[dict[str, Any]]:

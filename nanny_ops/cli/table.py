@@ -30,9 +30,9 @@ Plain = str | tuple[str, Callable[[Any], Any]]
 #: Seconds of each unit of an age, the largest first.
 UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
 #: A generated id, and the prefix of it that is shown.
-WHOLE_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
+FULL_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
 #: Placeholder for an empty cell in a pipe, so that later columns keep their position.
-NOTHING = "-"
+EMPTY_CELL = "-"
 
 
 @dataclass(frozen=True)
@@ -74,13 +74,13 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
     if title:
         print(_bold(title))
     whole = is_wide() or not is_window()
-    wanted = dict(columns) if whole else _useful(columns, rows)
+    wanted = dict(columns) if whole else _visible_columns(columns, rows)
     table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
     if not whole:
         table = [[shortened(cell) for cell in row] for row in table]
-        widths = layout.fitted(table, window())
+        widths = layout.fit_widths(table, window())
     else:
-        table = [[cell or NOTHING for cell in row] for row in table]
+        table = [[cell or EMPTY_CELL for cell in row] for row in table]
         widths = layout.natural(table)
     head, *body = (layout.lines(row, widths) for row in table)
     print("\n".join([*map(_bold, head), *(line for row in body for line in row)]))
@@ -119,7 +119,7 @@ def window() -> int:
 
 def shortened(text: str) -> str:
     """Abbreviate ids; every command accepts the short form."""
-    return WHOLE_ID.sub(r"\1", text)
+    return FULL_ID.sub(r"\1", text)
 
 
 def age(stamp: str | None, present: Callable[[], datetime] = now) -> str:
@@ -144,7 +144,7 @@ def _plain(column: Column) -> tuple[str, Callable[[Any], Any]]:
     return (definition, lambda value: value) if isinstance(definition, str) else definition
 
 
-def _useful(columns: Mapping[str, Column], rows: Sequence[Mapping[str, Any]]) -> dict[str, Column]:
+def _visible_columns(columns: Mapping[str, Column], rows: Sequence[Mapping[str, Any]]) -> dict[str, Column]:
     """Drop extra columns and those that are empty in all rows; the first is always kept."""
     first = next(iter(columns))
     return {

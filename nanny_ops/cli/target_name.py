@@ -8,7 +8,7 @@ from nanny_ops.client import Client
 #: A page size that covers all rows.
 ALL = 100_000
 #: Maximum number of VMIDs per request.
-AT_ONCE = 200
+BATCH_SIZE = 200
 
 
 class Places:
@@ -20,8 +20,8 @@ class Places:
         self._hosts = {agent["agent_id"]: agent for agent in client.agents(ALL)}
         self._guests = {
             (guest["cluster"] or guest["agent_id"], guest["vmid"]): guest["name"]
-            for start in range(0, len(vmids), AT_ONCE)
-            for guest in client.inventory("guests", ALL, vmids=",".join(vmids[start : start + AT_ONCE]))
+            for start in range(0, len(vmids), BATCH_SIZE)
+            for guest in client.inventory("guests", ALL, vmids=",".join(vmids[start : start + BATCH_SIZE]))
         }
 
     def host(self, agent_id: str) -> str:
@@ -36,7 +36,7 @@ class Places:
         cluster = self._hosts.get(agent_id, {}).get("cluster") or agent_id  # a standalone node is its own scope
         return f"{vmid} {self._guests.get((cluster, int(vmid)), '')}".strip()
 
-    def whole(self, agent_id: str, target: str) -> str:
+    def with_host(self, agent_id: str, target: str) -> str:
         """Format a target with its host: ``101 web1 on pve1``."""
         called, host = self.target(agent_id, target), self.host(agent_id)
         return called if host in (called, "") else f"{called} on {host}"

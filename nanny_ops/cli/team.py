@@ -36,8 +36,8 @@ def add(
 ) -> None:
     """Create a team; requires an admin of the installation."""
     with teams(local=local) as calls:
-        made = calls.add_team(name)
-    typer.echo(f"{made.name} was created; 'nanny-ops team join {made.name}' adds members.")
+        created = calls.add_team(name)
+    typer.echo(f"{created.name} was created; 'nanny-ops team join {created.name}' adds members.")
 
 
 @app.command("list")
@@ -53,7 +53,7 @@ def show_team(team: Named, as_json: AsJson = False, local: Local = False) -> Non
     """Show a team with counts of what it owns."""
     with teams(local=local) as calls:
         found = asdict(calls.team(team))
-    belongs = [f"{number} {what if number > 1 else what[:-1]}" for what, number in found["content"].items()]
+    belongs = [f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in found["content"].items()]
     show_one(found if as_json else {**found, "content": belongs}, as_json=as_json)
 
 

@@ -50,7 +50,7 @@ def read_object(path: Path) -> dict[str, Any]:
     """Return the JSON object or YAML mapping of a file. Raises SettingsError."""
     text = read(path)
     try:
-        found = json.loads(text, parse_constant=_no_number, object_pairs_hook=_once)
+        found = json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_once)
     except json.JSONDecodeError:
         found = _read_yaml(path, text)
     except ValueError as error:
@@ -85,7 +85,7 @@ def _read_yaml(path: Path, text: str) -> Any:
         raise SettingsError(f"{path}: {error}.") from error
 
 
-def _no_number(word: str) -> Any:
+def _reject_constant(word: str) -> Any:
     raise ValueError(f"{word} is not a number in JSON")
 
 

@@ -12,7 +12,7 @@ from nanny_ops.cli.agent import find
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.protocol.token import DAY, Scope
 
@@ -32,7 +32,7 @@ FLEET: dict[str, Column] = {
     "from": Extra("ranges"),
     "tags": Extra("tags"),
 }
-OWN: dict[str, Column] = {
+TOKEN_COLUMNS: dict[str, Column] = {
     **COMMON,
     "scopes": "scopes",
     "agent": "agent_id",
@@ -68,10 +68,10 @@ def list_enrollment(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @fleet.command("revoke")
-def revoke_enrollment(token_id: Annotated[str, whole_id("TOKEN", "enrollment-tokens")]) -> None:
+def revoke_enrollment(token_id: Annotated[str, id_argument("TOKEN", "enrollment-tokens")]) -> None:
     """Revoke an enrolment token; enrolled machines are not affected."""
     with connect() as client:
-        _ended(client.revoke_token("enrollment-tokens", token_id))
+        _print_revoked(client.revoke_token("enrollment-tokens", token_id))
 
 
 @own.command("add")
@@ -86,8 +86,8 @@ def add(
     as_json: AsJson = False,
 ) -> None:
     """Create a token and print its secret, which is shown only once; --as needs no sign-in."""
-    lives = minutes * 60 or days * DAY
-    body = {"name": name, "expires_in": lives, "team_id": team, "scopes": scope or []}
+    lifetime = minutes * 60 or days * DAY
+    body = {"name": name, "expires_in": lifetime, "team_id": team, "scopes": scope or []}
     if person:
         from nanny_ops.cli import local_user  # the control plane is not installed on clients
 
@@ -103,23 +103,25 @@ def add(
 def list_own(as_json: AsJson = False, limit: Limit = 500) -> None:
     """List tokens, newest first."""
     with connect() as client:
-        show(client.tokens("tokens", limit), OWN, as_json=as_json)
+        show(client.tokens("tokens", limit), TOKEN_COLUMNS, as_json=as_json)
 
 
 @own.command("revoke")
-def revoke(token_id: Annotated[str, whole_id("TOKEN", "tokens")]) -> None:
+def revoke(token_id: Annotated[str, id_argument("TOKEN", "tokens")]) -> None:
     """Revoke a token."""
     with connect() as client:
-        _ended(client.revoke_token("tokens", token_id))
+        _print_revoked(client.revoke_token("tokens", token_id))
 
 
-def _print_token(made: dict[str, Any], *, as_json: bool) -> None:
+def _print_token(created: dict[str, Any], *, as_json: bool) -> None:
     if as_json:
-        show_one(made, as_json=True)
+        show_one(created, as_json=True)
         return
-    typer.echo(made["token"])
-    typer.echo(f"{made['id']} ({made['name']}) works until {made['expires_at']}; it is shown this once.", err=True)
+    typer.echo(created["token"])
+    typer.echo(
+        f"{created['id']} ({created['name']}) works until {created['expires_at']}; it is shown this once.", err=True
+    )
 
 
-def _ended(token: dict[str, Any]) -> None:
+def _print_revoked(token: dict[str, Any]) -> None:
     typer.echo(f"{token['id']} ({token['name']}) is revoked.")

@@ -26,7 +26,7 @@ DEADLINE = 10.0
 
 
 @dataclass(frozen=True)
-class Shown:
+class PresentedCertificate:
     """The certificate that a server presents, and the anchor needed to trust it."""
 
     #: SHA-256 in hex, as ``nanny-ops certificate show`` prints it.
@@ -71,7 +71,7 @@ def origin(url: str) -> str:
     return f"{parts.scheme}://{parts.hostname}:{parts.port or (443 if parts.scheme == 'https' else 80)}"
 
 
-def fetch_certificate(url: str) -> Shown:
+def fetch_certificate(url: str) -> PresentedCertificate:
     """Return the certificate of the server at an https address, without verifying it. Raises Unreachable."""
     parts = urlsplit(url)
     unverified = ssl.create_default_context()
@@ -86,7 +86,7 @@ def fetch_certificate(url: str) -> Shown:
             authority = _authority(secured)
     except (OSError, ValueError) as error:
         raise Unreachable(f"{url} shows no certificate: {error}.") from error
-    return Shown(hashlib.sha256(own).hexdigest(), ssl.DER_cert_to_PEM_cert(authority or own))
+    return PresentedCertificate(hashlib.sha256(own).hexdigest(), ssl.DER_cert_to_PEM_cert(authority or own))
 
 
 def _authority(secured: ssl.SSLSocket) -> bytes:

@@ -10,7 +10,7 @@ from nanny_ops.cli.agent_lookup import find
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import whole_id
+from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show, show_one
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.update import Update
@@ -24,7 +24,7 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "when": ("created_at", age),
 }
-Order = Annotated[str, whole_id("UPDATE", "updates")]
+Order = Annotated[str, id_argument("UPDATE", "updates")]
 
 
 @app.command("list")

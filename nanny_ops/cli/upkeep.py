@@ -58,8 +58,8 @@ def waiting(kept: Mapping[str, Any] | None) -> str:
 
 
 def _row(record: dict[str, Any]) -> dict[str, Any]:
-    who = record["name"] if record["vmid"] is None else f"{record['vmid']} {record['name']}"
+    label = record["name"] if record["vmid"] is None else f"{record['vmid']} {record['name']}"
     until = record["supported_until"]
     unknown = {name: "?" for name in ("pending", "security") if record[name] is None}
     text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
-    return {**record, "who": who, "until": text, **unknown}
+    return {**record, "who": label, "until": text, **unknown}

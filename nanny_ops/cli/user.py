@@ -50,8 +50,8 @@ def add(
     """Create an account; prompts for the password unless --password-stdin is given."""
     password = _password(from_stdin=password_stdin)
     with accounts(local=local) as calls:
-        made = calls.add_user({"email": email, "role": role, "password": password, "name": name, "team_id": team})
-    typer.echo(f"{made.email} may sign in as {role}.")
+        created = calls.add_user({"email": email, "role": role, "password": password, "name": name, "team_id": team})
+    typer.echo(f"{created.email} may sign in as {role}.")
 
 
 @app.command("list")

@@ -153,7 +153,7 @@ def _define(base: WindowRequest, options: Options) -> dict[str, Any]:
         request["calendar"]["summary"] = options.summary
     added: dict[str, list[Any]] = {
         "dates": [_parse_dates(text) for text in options.blackout or ()],
-        "holidays": patch_choice.words(options.holidays),
+        "holidays": patch_choice.split_values(options.holidays),
         "calendars": [_read_calendar(source) for source in options.blackout_calendar or ()],
     }
     for name, items in request["blackouts"].items():

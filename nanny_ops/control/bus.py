@@ -17,7 +17,7 @@ class Bus:
         """Call ``listener`` in this loop after each commit that logged events; return a function that unsubscribes."""
         with self._lock:
             self._listeners[listener] = asyncio.get_running_loop()
-        return lambda: self._forget(listener)
+        return lambda: self._remove_listener(listener)
 
     def wake(self) -> None:
         """Call all listeners; safe from any thread."""
@@ -27,6 +27,6 @@ class Bus:
             if not loop.is_closed():
                 loop.call_soon_threadsafe(listener)
 
-    def _forget(self, listener: Callable[[], None]) -> None:
+    def _remove_listener(self, listener: Callable[[], None]) -> None:
         with self._lock:
             self._listeners.pop(listener, None)

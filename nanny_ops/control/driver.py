@@ -17,7 +17,7 @@ from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
 #: Minimum and maximum seconds between two rounds: a burst of events costs one round, and the clock may jump.
-SHORTEST_SLEEP, LONGEST_SLEEP = 0.1, 30.0
+MIN_SLEEP, MAX_SLEEP = 0.1, 30.0
 #: Delay before a failed step is retried.
 RETRY = timedelta(seconds=10)
 
@@ -50,7 +50,7 @@ class Driver:
             first = now
         self._last_round = now
         if first is None or first > now:
-            return LONGEST_SLEEP if first is None else min(LONGEST_SLEEP, (first - now) / 1_000_000)
+            return MAX_SLEEP if first is None else min(MAX_SLEEP, (first - now) / 1_000_000)
         for order_id, team_id in (await self._database.read(lambda tx: wakeup.due(tx, now))).items():
             await self._advance(order_id, team_id)
         return 0
@@ -66,7 +66,7 @@ class Driver:
                 except NannyError as error:
                     log.warning("parent orders not advanced", reason=error.message)
                     seconds = RETRY.total_seconds()
-                await asyncio.sleep(SHORTEST_SLEEP)
+                await asyncio.sleep(MIN_SLEEP)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(seconds):
                         await woken.wait()

@@ -37,23 +37,23 @@ log = structlog.get_logger()
 #: Seconds that a lease lasts, and between two renewals.
 LEASE, RENEW = 15, 3
 #: Seconds to pause after a read that found nothing new: every event of the fleet wakes the executor.
-APART = 0.02
+MIN_INTERVAL = 0.02
 #: Maximum starts of one job, since the job itself may be what kills the process.
 STARTS = 10
 
 
 @dataclass(frozen=True)
-class Performer:
+class JobHandler:
     """The module with ``async def perform(job) -> dict`` of a kind, and how many such jobs a process runs at once."""
 
     module: str
     parallel: int
 
 
-JOBS: dict[str, Performer] = {
-    "generation": Performer("nanny_ops.control.assistant.generation", 2),
-    "synthetic": Performer("nanny_ops.control.services.synthetic", 2),
-    "run": Performer("nanny_ops.control.assistant.run", 16),
+JOBS: dict[str, JobHandler] = {
+    "generation": JobHandler("nanny_ops.control.assistant.generation", 2),
+    "synthetic": JobHandler("nanny_ops.control.services.synthetic", 2),
+    "run": JobHandler("nanny_ops.control.assistant.run", 16),
 }
 
 
@@ -67,7 +67,7 @@ class Executor:
     counts: ProcessMetrics
     clock: Callable[[], datetime] = now
     models: ModelCache | None = None
-    performers: Mapping[str, Performer] = field(default_factory=lambda: JOBS)
+    performers: Mapping[str, JobHandler] = field(default_factory=lambda: JOBS)
     _holder: str = field(default_factory=lambda: secrets.token_hex(16))
     _tasks: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
     #: Jobs that are storing their result, which must not be mistaken for a cancellation.
@@ -112,7 +112,7 @@ class Executor:
             claim = partial(service.claim, seen=job, holder=self._holder, now=self.clock())
             if (order := await self.database.write(claim, durable=False)) is not None:
                 task = self._tasks[order.id] = asyncio.create_task(self._run(order), name=order.id)
-                task.add_done_callback(self._forget)
+                task.add_done_callback(self._on_task_done)
         return found
 
     def _choose(self, found: Sequence[OpenJob], at: int) -> list[OpenJob]:
@@ -147,7 +147,7 @@ class Executor:
                 except Exception as error:  # without this task no job would start again
                     log.error("jobs not read", exc_info=error)
                 if found == before:
-                    await asyncio.sleep(APART)
+                    await asyncio.sleep(MIN_INTERVAL)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(None if found == [] else RENEW):
                         await self._more.wait()
@@ -178,7 +178,7 @@ class Executor:
             return RunFailed(f"An internal error occurred; search the control plane's log for {order.id}.")
         return result
 
-    def _forget(self, task: "asyncio.Task[None]") -> None:
+    def _on_task_done(self, task: "asyncio.Task[None]") -> None:
         del self._tasks[task.get_name()]
         self._ending.discard(task.get_name())
         self._more.set()

@@ -16,7 +16,7 @@ from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
 #: Seconds between two rounds: at least, so that a burst of events costs one; at most, since the clock may jump.
-SHORTEST_SLEEP, LONGEST_SLEEP = 0.5, 60.0
+MIN_SLEEP, MAX_SLEEP = 0.5, 60.0
 #: Seconds that attempts may take to finish at shutdown; an interrupted one is repeated.
 GRACE = 5
 #: Targets that are served at once.
@@ -57,7 +57,7 @@ class Notifier:
                 if isinstance(seconds, BaseException):
                     log.error("notifications not queued", exc_info=seconds)
                     seconds = GRACE
-                await asyncio.sleep(SHORTEST_SLEEP)
+                await asyncio.sleep(MIN_SLEEP)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(seconds):
                         await self._woken.wait()
@@ -66,7 +66,7 @@ class Notifier:
 
     async def _round(self) -> float:
         """Fill the queues and start what is due; return the seconds until the next round."""
-        seconds = LONGEST_SLEEP
+        seconds = MAX_SLEEP
         for target_id, not_before, unread in await self.database.read(store.with_work):
             from nanny_ops.control.notifications import outbox  # not loaded without targets
 
@@ -77,7 +77,7 @@ class Notifier:
                 seconds = min(seconds, wait)
             elif target_id not in self._sending:
                 task = self._sending[target_id] = asyncio.create_task(self._drain(target_id), name=target_id)
-                task.add_done_callback(self._forget)
+                task.add_done_callback(self._on_task_done)
         return seconds
 
     async def _drain(self, target_id: str) -> None:
@@ -88,7 +88,7 @@ class Notifier:
             async with self._slots:
                 more = self._loop is not None and await outbox.deliver(self.database, target_id, self.clock)
 
-    def _forget(self, task: "asyncio.Task[None]") -> None:
+    def _on_task_done(self, task: "asyncio.Task[None]") -> None:
         del self._sending[task.get_name()]
         self._woken.set()
         if not task.cancelled() and (error := task.exception()):

@@ -13,7 +13,7 @@ import structlog
 from nanny_ops.control.bus import Bus
 from nanny_ops.control.playbooks import process_tree, supervisor
 from nanny_ops.control.playbooks.catalogue import Catalogue, Entry, require_ansible
-from nanny_ops.control.playbooks.folder import Ending, Folder, Folders, Order
+from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult
 from nanny_ops.control.playbooks.secret_file import require_readable
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import playbook_run as service
@@ -34,7 +34,7 @@ log = structlog.get_logger()
 #: Seconds between two polls: while something runs, and otherwise unless an event is logged.
 BUSY, IDLE = 0.5, 5.0
 #: Seconds between two polls at least: every order of any kind wakes the runner.
-APART = 0.1
+MIN_INTERVAL = 0.1
 #: Seconds between two sweeps for old and abandoned runs.
 SWEEP = 600.0
 #: Time for a supervisor to start, maximum attempts to start it, and time for it to exit when asked to.
@@ -82,13 +82,13 @@ class PlaybookRunner:
     async def step(self) -> bool:
         """Poll each open run once; return whether any is still active."""
         found = await self.database.read(lambda tx: store.open_of(tx, self.folders.home))
-        going = [run for run in found if run.status == Status.RUNNING and await self._follow(run)]
+        running = [run for run in found if run.status == Status.RUNNING and await self._follow(run)]
         for run in found:
-            if run.status != Status.PENDING or len(going) >= self.settings.playbook_parallel:
+            if run.status != Status.PENDING or len(running) >= self.settings.playbook_parallel:
                 continue
-            if not _waits(run, going) and await self._begin(run):
-                going.append(run)
-        return bool(going)
+            if not _waits(run, running) and await self._begin(run):
+                running.append(run)
+        return bool(running)
 
     async def sweep(self) -> None:
         """Delete old runs, and end abandoned ones."""
@@ -97,8 +97,8 @@ class PlaybookRunner:
             operations.count_end(self.counts, run)
         for key in await self.database.write(lambda tx: service.forget(tx, home, self.settings, self.clock())):
             await asyncio.to_thread(self.folders.of(key).drop)
-        there = await asyncio.to_thread(self.folders.there)
-        for key in await self.database.read(lambda tx: store.unknown(tx, there)):  # their team was removed
+        run_ids = await asyncio.to_thread(self.folders.run_ids)
+        for key in await self.database.read(lambda tx: store.unknown(tx, run_ids)):  # their team was removed
             await asyncio.to_thread(self.folders.of(key).drop)
 
     async def _run_forever(self) -> None:
@@ -108,7 +108,7 @@ class PlaybookRunner:
             while True:
                 more.clear()
                 busy = await self._guarded()
-                await asyncio.sleep(BUSY if busy else APART)
+                await asyncio.sleep(BUSY if busy else MIN_INTERVAL)
                 if not busy:
                     with contextlib.suppress(TimeoutError):
                         async with asyncio.timeout(IDLE):
@@ -121,7 +121,7 @@ class PlaybookRunner:
     async def _round(self) -> bool:
         """Do one round, unless another process holds the lock."""
         if self._lock is None:
-            self._lock = await asyncio.to_thread(self.folders.alone)
+            self._lock = await asyncio.to_thread(self.folders.try_lock)
         if self._lock is None:
             return False
         busy = await self.step()
@@ -157,7 +157,7 @@ class PlaybookRunner:
             await asyncio.to_thread(folder.prepare, order, inventory, given, spec.host_keys, key)
             await asyncio.to_thread(self.launch, folder, token)
         except (NannyError, OSError) as error:
-            await self._end(run, Ending(outcome=RunOutcome.REFUSED, reason=f"It could not be started: {error}"))
+            await self._end(run, RunResult(outcome=RunOutcome.REFUSED, reason=f"It could not be started: {error}"))
             return False
         log.info("playbook run started", id=run.id, playbook=spec.playbook, check=spec.check, excluded=len(excluded))
         return True
@@ -199,18 +199,18 @@ class PlaybookRunner:
         """Read new events; return whether the run is still active."""
         watched = self._watched.setdefault(run.id, Watched(skip=progress_of(run).events))
         folder = self.folders.of(run.id)
-        kept = await asyncio.to_thread(folder.is_kept)  # checked first: the files of a dead process are final
+        kept = await asyncio.to_thread(folder.is_supervised)  # checked first: the files of a dead process are final
         await self._read(run, folder, watched)
-        if not kept and not folder.began:
+        if not kept and not folder.has_started:
             return await self._revive(run, watched)
         if kept:
             await self._press(run, folder)
             return True
-        ending = await asyncio.to_thread(folder.ending)
+        ending = await asyncio.to_thread(folder.read_result)
         if ending is None:
             met = await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
             left = f" {met} processes that it had left were ended." if met else ""
-            ending = Ending(outcome=RunOutcome.UNKNOWN, reason=LOST + left)
+            ending = RunResult(outcome=RunOutcome.UNKNOWN, reason=LOST + left)
         await self._end(run, ending)
         return False
 
@@ -226,14 +226,14 @@ class PlaybookRunner:
 
     def _is_stale(self, run: Operation) -> bool:
         since = self.clock() - from_micros(run.updated_at)
-        return since.total_seconds() >= service.FOLLOWED_EVERY
+        return since.total_seconds() >= service.PROGRESS_INTERVAL
 
     async def _revive(self, run: Operation, watched: Watched) -> bool:
         """Restart the supervisor of a run that has not begun; the run begins only once, however often this is done."""
         if watched.started is not None and self.clock() - watched.started < START_TIMEOUT:
             return True
         if watched.tries >= TRIES:
-            await self._end(run, Ending(outcome=RunOutcome.REFUSED, reason="Its process ended before it began."))
+            await self._end(run, RunResult(outcome=RunOutcome.REFUSED, reason="Its process ended before it began."))
             return False
         await self.database.write(lambda tx: service.requeue(tx, run.id))
         return False
@@ -247,7 +247,7 @@ class PlaybookRunner:
         if self.clock() >= min(over, parse_stamp(requested) if requested else over) + GRACE:
             await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
 
-    async def _end(self, run: Operation, ending: Ending) -> None:
+    async def _end(self, run: Operation, ending: RunResult) -> None:
         ended = await self.database.write(lambda tx: service.end(tx, run.id, ending, self.clock()))
         self._watched.pop(run.id, None)
         if ended is not None:
@@ -258,9 +258,9 @@ def _named(path: Path | None) -> str:
     return "" if path is None else str(Path(path).absolute())
 
 
-def _waits(run: Operation, going: Sequence[Operation]) -> bool:
+def _waits(run: Operation, running: Sequence[Operation]) -> bool:
     """Return whether a run that makes changes must wait for another such run of its team.
 
     The hosts that a playbook's patterns match are unknown before it runs, so the lock covers the whole team.
     """
-    return spec_of(run).changes and any(spec_of(other).changes and other.team_id == run.team_id for other in going)
+    return spec_of(run).changes and any(spec_of(other).changes and other.team_id == run.team_id for other in running)

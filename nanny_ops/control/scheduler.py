@@ -44,7 +44,7 @@ RETENTION_INTERVAL = 600
 #: Seconds for which the writer is left to others between two steps of a long retention run.
 RETENTION_PAUSE = 0.1
 #: Maximum number of cluster-hours that one tick rolls up.
-ROLLED_AT_ONCE = 500
+ROLLUP_BATCH = 500
 #: Seconds after which a partial result upload that no longer grows counts as abandoned.
 ABANDONED = 3600
 
@@ -72,7 +72,14 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
     for sweep in sweeps:
         scheduler.add_job(_guarded(sweep), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
-    for tick in (_note_silence, _roll_up, _survey, _remove_snapshots, _refresh_calendars, _investigate_scheduled):
+    for tick in (
+        _mark_unreported,
+        _roll_up,
+        _schedule_scans,
+        _remove_snapshots,
+        _refresh_calendars,
+        _investigate_scheduled,
+    ):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, "interval", seconds=FLEET_INTERVAL, next_run_time=first)
     return scheduler
@@ -112,14 +119,14 @@ async def _prune(ticker: Ticker) -> None:
         "operations": lambda tx: retention.forget_operations(tx, outputs, settings, ticker.clock()),
         "batches": lambda tx: retention.forget_batches(tx, settings, ticker.clock()),
     }
-    for what, step in steps.items():
+    for name, step in steps.items():
         while dropped := await ticker.database.write(step):
-            ticker.counts.pruned.labels(what).inc(dropped)
-            log.info("old rows dropped", what=what, number=dropped)
+            ticker.counts.pruned.labels(name).inc(dropped)
+            log.info("old rows dropped", what=name, number=dropped)
             await asyncio.sleep(RETENTION_PAUSE)
 
 
-async def _note_silence(ticker: Ticker) -> None:
+async def _mark_unreported(ticker: Ticker) -> None:
     await ticker.database.write(lambda tx: inventory.mark_unreported(tx, micros(ticker.clock())))
 
 
@@ -127,7 +134,7 @@ async def _refresh_calendars(ticker: Ticker) -> None:
     await schedule_tick.refresh_calendars(ticker.database, ticker.clock)
 
 
-async def _survey(ticker: Ticker) -> None:
+async def _schedule_scans(ticker: Ticker) -> None:
     if ticker.settings.survey_hours:
         interval = timedelta(hours=ticker.settings.survey_hours)
         due = await ticker.database.read(lambda tx: scheduled_scan.find_due(tx, interval, ticker.clock()))
@@ -159,7 +166,7 @@ async def _remove_snapshots(ticker: Ticker) -> None:
 
 async def _roll_up(ticker: Ticker) -> None:
     """Compute outside the writer, and release the writer between steps."""
-    for _ in range(ROLLED_AT_ONCE):
+    for _ in range(ROLLUP_BATCH):
         now = ticker.clock()
         progress = await ticker.database.read(partial(rollup.due, now=now))
         if progress is None:

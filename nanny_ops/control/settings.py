@@ -278,7 +278,7 @@ class Settings(BaseModel):
         mode="before",
     )
     @classmethod
-    def _in_any_case(cls, given: Any) -> Any:
+    def _lower_case(cls, given: Any) -> Any:
         return given.strip().lower() if isinstance(given, str) else given
 
     @property

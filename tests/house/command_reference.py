@@ -10,7 +10,7 @@ import typer.main
 
 from nanny_ops.agent import settings
 from nanny_ops.cli import node, operator
-from nanny_ops.cli.command_group import WHOLE, entry
+from nanny_ops.cli.command_group import HELP_ALL, entry
 from nanny_ops.helper import app as helper
 from tests.house import generated_page
 from tests.house.generated_page import cell
@@ -25,7 +25,7 @@ Written by `./run docs` from the programs; `--help` behind any command shows the
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
 """
 #: Options of nearly every command, which the head explains.
-COMMON = {"--help", WHOLE, "--json", "--wide", "--limit"}
+COMMON = {"--help", HELP_ALL, "--json", "--wide", "--limit"}
 
 #: How the help of an option of the agent ends that is a setting, which docs/settings.md explains.
 SETTING = tuple(f"({one.env})" for one in settings.SETTINGS)

@@ -32,7 +32,7 @@ def test_no_rule_is_broken(year: Year) -> None:
 
 def test_the_checks_notice_a_product_without_its_safeguards(year: Year, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Availability, "obstacle", lambda *_: None)
-    monkeypatch.setattr(rollout_ring, "why_failed", lambda *_, **__: "")
+    monkeypatch.setattr(rollout_ring, "failure_reason", lambda *_, **__: "")
     monkeypatch.setattr(Year, "_draw_fate", lambda *_: None)
     year.machines["s0c0g10"].outcome = "script_failed"
     year.start(

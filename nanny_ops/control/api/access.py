@@ -24,20 +24,20 @@ def count_request(request: Request, caller: str) -> None:
     admit(request.scope, control.limits.hit(per_minute(control.settings.rate_limit_requests), "general", caller))
 
 
-async def _anybody(request: Request) -> None:
+async def _limit_by_address(request: Request) -> None:
     count_request(request, peer_of(request))
 
 
 async def _user(request: Request) -> Person:
-    who = await person(request)
-    count_request(request, who.id)
-    return who
+    caller = await person(request)
+    count_request(request, caller.id)
+    return caller
 
 
-async def _asker(request: Request) -> Person:
-    who = await reader(request)
-    admit(request.scope, state_of(request).limits.hit(EXECUTION, "execution", who.id))
-    return who
+async def _chat_user(request: Request) -> Person:
+    person = await reader(request)
+    admit(request.scope, state_of(request).limits.hit(EXECUTION, "execution", person.id))
+    return person
 
 
 async def _listener(
@@ -89,11 +89,11 @@ async def _invalid_is_400(request: Request) -> None:
 #: A user within the general limit.
 AsUser = Annotated[Person, Depends(_user)]
 #: A user who starts a run. A token needs only the scope ``read``, since a run changes nothing without an approval.
-AsAsker = Annotated[Person, Depends(_asker)]
+AsAsker = Annotated[Person, Depends(_chat_user)]
 #: A user of an event stream, which a browser opens with a ticket or a cookie.
 AsListener = Annotated[Person, Depends(_listener)]
 #: For ``dependencies``: the general limit by address, on a route without sign-in.
-LIMITED_BY_ADDRESS = Depends(_anybody)
+LIMITED_BY_ADDRESS = Depends(_limit_by_address)
 #: For ``dependencies``: a request without credentials is that of a viewer, if ``anonymous_chat`` allows it.
 MAYBE_ANONYMOUS = Depends(_anonymous)
 #: For ``dependencies``: VALIDATION_ERROR has status 400 instead of 422.

@@ -29,11 +29,14 @@ CHANGES: dict[str, Any] = {
 }
 ALLOWED: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin; a token needs the scope admin"}}
 MISSING: dict[int | str, dict[str, Any]] = {**ALLOWED, 404: {"description": "No such account or team"}}
-SPARED: dict[int | str, dict[str, Any]] = {
+PROTECTED_RESPONSES: dict[int | str, dict[str, Any]] = {
     **MISSING,
     409: {"description": "Your own account, or the only admin of the installation"},
 }
-MADE: dict[int | str, dict[str, Any]] = {**MISSING, 409: {"description": "An account with this address exists"}}
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
+    **MISSING,
+    409: {"description": "An account with this address exists"},
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,18 +77,18 @@ async def list_users(
     return paging.of(*await control.database.read(fetch))
 
 
-@router.post("", status_code=201, responses=MADE)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_user(
     body: Annotated[NewUser, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, response: Response
 ) -> User:
     """Create an account; needs the role admin."""
     service.reach(person)
     hashed = await asyncio.to_thread(people.hash_password, body.password)
-    made = await control.database.write(
+    created = await control.database.write(
         lambda tx: service.to_response(tx, service.add(tx, person, body, hashed, control.clock()))
     )
-    response.headers["Location"] = f"/api/users/{made.id}"
-    return made
+    response.headers["Location"] = f"/api/users/{created.id}"
+    return created
 
 
 @router.get("/{user_id}", responses=MISSING)
@@ -94,7 +97,7 @@ async def get_user(user_id: str, person: AsPerson, control: Control) -> User:
     return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, person, user_id)))
 
 
-@router.patch("/{user_id}", responses=SPARED)
+@router.patch("/{user_id}", responses=PROTECTED_RESPONSES)
 async def update_user(
     user_id: str, body: Annotated[UserUpdate, Body(openapi_examples=CHANGES)], person: AsPerson, control: Control
 ) -> User:
@@ -133,7 +136,7 @@ async def set_user_password(
     return PasswordAnswer(changed=True)
 
 
-@router.delete("/{user_id}", responses=SPARED)
+@router.delete("/{user_id}", responses=PROTECTED_RESPONSES)
 async def delete_user(user_id: str, person: AsPerson, control: Control) -> User:
     """Delete an account and its tokens; its actions stay in the audit log."""
 

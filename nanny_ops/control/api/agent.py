@@ -27,12 +27,12 @@ UNKNOWN: dict[int | str, dict[str, Any]] = {
 
 
 @router.get("/api/agent/{agent_id}", responses={**FLAT, **UNKNOWN})
-async def get_agent_status(agent_id: str, who: AsAnyone, control: Control) -> AgentStatus:
+async def get_agent_status(agent_id: str, caller: AsAnyone, control: Control) -> AgentStatus:
     """Show the status of an agent, to itself or to users of its team."""
     now = control.clock()
 
     def fetch(tx: Tx) -> AgentStatus:
-        found = service.seen_by(tx, who, agent_id)
+        found = service.seen_by(tx, caller, agent_id)
         return service.status(found, now, service.duplicated(tx, [found], now).get(found.id))
 
     return await control.database.read(fetch)
@@ -47,7 +47,7 @@ async def report_agent_policy(body: PolicyReport, agent: AsAgent, control: Contr
 
 @router.get("/api/agents")
 async def list_agents(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     paging: Paging,
     hostname: Annotated[str, Query(max_length=255, description="Only on hosts of this name")] = "",
@@ -56,28 +56,28 @@ async def list_agents(
     """List the agents of your teams by name, including revoked ones."""
 
     def fetch(tx: Tx) -> tuple[list[wire.Agent], int]:
-        found, total = store.page(tx, who.teams, paging.limit, paging.offset, hostname, id_prefix)
+        found, total = store.page(tx, person.teams, paging.limit, paging.offset, hostname, id_prefix)
         return _shown(tx, found, control), total
 
     return paging.of(*await control.database.read(fetch))
 
 
 @router.get("/api/agents/{agent_id}", responses=UNKNOWN)
-async def get_agent(agent_id: str, who: AsPerson, control: Control) -> AgentDetail:
+async def get_agent(agent_id: str, person: AsPerson, control: Control) -> AgentDetail:
     """Show an agent with its last reported local policy; ``null`` if it has reported none."""
 
     def fetch(tx: Tx) -> AgentDetail:
-        found = service.seen_by(tx, who, agent_id)
+        found = service.seen_by(tx, person, agent_id)
         return AgentDetail(**vars(_shown(tx, [found], control)[0]), policy=policy.get_policy(tx, found))
 
     return await control.database.read(fetch)
 
 
 @router.post("/api/agents/{agent_id}/revoke", responses=UNKNOWN)
-async def revoke_agent(agent_id: str, who: AsPerson, control: Control) -> wire.Agent:
+async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Revoke an agent: all its tokens get status 403 and its streams are closed."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [service.revoke(tx, who, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [service.revoke(tx, person, agent_id, control.clock())], control)
     )
     control.sessions.forget(agent_id)
     control.streams.close_subject(agent_id)
@@ -85,10 +85,10 @@ async def revoke_agent(agent_id: str, who: AsPerson, control: Control) -> wire.A
 
 
 @router.post("/api/agents/{agent_id}/resume", responses=UNKNOWN)
-async def resume_agent(agent_id: str, who: AsPerson, control: Control) -> wire.Agent:
+async def resume_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Resume a node that was paused after repeated failures, so that its orders of batches continue. Needs operator."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [breaker.resume(tx, who, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [breaker.resume(tx, person, agent_id, control.clock())], control)
     )
     return found[0]
 

@@ -12,7 +12,7 @@ from nanny_ops.errors import Conflict
 
 T = TypeVar("T")
 #: Seconds to wait for an agent's answer, and between two polls for it.
-PATIENCE, LOOK_EVERY = 5.0, 0.1
+TIMEOUT, POLL_INTERVAL = 5.0, 0.1
 
 
 class _PolicyRefusal(Exception):
@@ -29,7 +29,7 @@ async def place(control: State, step: Callable[[Tx], T]) -> T:
     """
 
     def finish(tx: Tx, ordered: Collection[str]) -> None:
-        _ask_for_rights(control, tx, ordered)
+        _request_rights_check(control, tx, ordered)
 
     return await _run(control, control.database.write, step, finish)
 
@@ -65,20 +65,20 @@ async def _run(
     return await run(partial(attempt, final=True))
 
 
-def _ask_for_rights(control: State, tx: Tx, ordered: Collection[str]) -> None:
+def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> None:
     """Ask each agent at most once a minute: a reading of Proxmox VE costs more than an order."""
     now = control.clock()
     due = {agent_id for agent_id in ordered if not control.asked.of(agent_id, now.timestamp())}
     for agent_id in due:
         control.asked.add(agent_id, now.timestamp(), now.timestamp())
     if due:
-        service.ask_for_rights(tx, due, now)
+        service.request_rights_check(tx, due, now)
 
 
 async def _await_policies(control: State, reported_at: dict[str, int]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
     await control.database.write(lambda tx: service.ask(tx, reported_at, "policy", control.clock()))
-    left, until = set(reported_at), asyncio.get_running_loop().time() + PATIENCE
+    left, until = set(reported_at), asyncio.get_running_loop().time() + TIMEOUT
     while left and asyncio.get_running_loop().time() < until:
-        await asyncio.sleep(LOOK_EVERY)
+        await asyncio.sleep(POLL_INTERVAL)
         left = await control.database.read(lambda tx: service.unanswered(tx, reported_at))

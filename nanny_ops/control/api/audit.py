@@ -35,8 +35,8 @@ async def list_audit_entries(
     until: Instant = None,
 ) -> Listed[AuditEntry]:
     """List audit entries, newest first; all filters must match. Admins of a team see the entries of their team."""
-    narrower = {"action": action, "actor": actor, "object": resource, "since": _micros(since), "until": _micros(until)}
-    wanted = service.visible_entries(person, **narrower)
+    filters = {"action": action, "actor": actor, "object": resource, "since": _micros(since), "until": _micros(until)}
+    wanted = service.visible_entries(person, **filters)
     found, total = await control.database.read(lambda tx: store.page(tx, wanted, paging.limit, paging.offset))
     return paging.of([service.to_response(row) for row in found], total)
 

@@ -27,7 +27,7 @@ Translation = tuple[ChatEventType, str, dict[str, Any]] | None
 @router.post("/api/messages", responses={409: {"description": "The chat is full, or the key had another message"}})
 async def create_message(
     body: ChatRequest,
-    who: AsAsker,
+    person: AsAsker,
     control: Control,
     key: Annotated[str, Header(alias="Idempotency-Key", max_length=255)] = "",
 ) -> ChatReceipt:
@@ -41,22 +41,22 @@ async def create_message(
         metadata=(body.metadata or {}) | ({"sender_id": body.sender_id} if body.sender_id else {}),
         idempotency_key=key,
     )
-    sent = await turn.send(control, who, question)
+    sent = await turn.send(control, person, question)
     return ChatReceipt(chat_id=body.chat_id, message_id=sent.message_id, run_id=sent.key, thread_id=sent.thread_id)
 
 
 @router.get("/api/sessions/{session_id}", response_model_exclude_none=True)
-async def get_chat_session(session_id: str, who: AsUser, control: Control) -> ChatSession:
+async def get_chat_session(session_id: str, person: AsUser, control: Control) -> ChatSession:
     """Show the messages of one of your chats; an unknown chat has none."""
     check_key("session_id", session_id)
-    return await control.database.read(lambda tx: service.session(tx, who, session_id))
+    return await control.database.read(lambda tx: service.session(tx, person, session_id))
 
 
 @router.get("/api/events/{chat_id}", response_class=Response, responses=STREAM)
 async def stream_chat(
     chat_id: str,
     request: Request,
-    who: AsListener,
+    person: AsListener,
     control: Control,
     position: Position,
     *,
@@ -64,12 +64,12 @@ async def stream_chat(
 ) -> Response:
     """Follow one of your chats, or as an admin with ``*`` all of your chats. Each event is a ``ChatEvent``."""
     if chat_id == ALL_CHATS:
-        who.teams_for("admin")
+        person.teams_for("admin")
     else:
         check_key("chat_id", chat_id)
-    check_room(control, who)
+    check_room(control, person)
     now = control.clock()
-    start, has_gap = await control.database.read(lambda tx: service.start_of_stream(tx, who, chat_id, position, now))
+    start, has_gap = await control.database.read(lambda tx: service.start_of_stream(tx, person, chat_id, position, now))
     metadata = {"chat_id": chat_id, **({"gap": True} if has_gap else {})}
     connected = ChatEvent(event_type="connected", content="", metadata=metadata, timestamp=stamp(now), chat_id=chat_id)
     feed = Feed(
@@ -77,7 +77,7 @@ async def stream_chat(
         opening=RETRY + frame(connected),
         chat_id="" if chat_id == ALL_CHATS else chat_id,
     )
-    return RunStream(request, who, feed, start)
+    return RunStream(request, person, feed, start)
 
 
 def encode(event: RunEvent, *, fragments: bool) -> bytes:

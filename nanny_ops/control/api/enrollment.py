@@ -6,7 +6,7 @@ from fastapi import APIRouter, Body, Query, Request
 
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.api.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, called_by, person
+from nanny_ops.control.api.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, person, set_caller
 from nanny_ops.control.services import enrollment as service
 from nanny_ops.control.services.limit import DEVICE_DECIDE, DEVICE_START
 from nanny_ops.protocol.enrollment import (
@@ -53,7 +53,7 @@ async def enroll_agent(
     peer: Peer,
 ) -> DeviceAuthStarted | TokenAnswer | Accepted:
     """Do one step of the device flow, enrol by a token, or refresh tokens."""
-    called_by(request, None)
+    set_caller(request, None)
     match body:
         case DeviceAuthStart():
             admit(request.scope, control.limits.hit(DEVICE_START, "device-start", peer))
@@ -91,19 +91,19 @@ async def get_agent_identity(agent: AsAgent, session: AsSession, control: Contro
     responses={404: {"description": "No agent waits with this user code"}},
 )
 async def get_device_request(
-    request: Request, user_code: Annotated[str, Query(max_length=32)], who: AsPerson, control: Control
+    request: Request, user_code: Annotated[str, Query(max_length=32)], person: AsPerson, control: Control
 ) -> dict[str, Any]:
     """Show the request behind a user code; what the machine reports about itself is marked as claimed."""
-    admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", who.id))
+    admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", person.id))
     return await control.database.read(lambda tx: service.describe(tx, user_code, control.clock()))
 
 
 async def _decide(body: Authorize | Deny, request: Request, control: Control) -> Accepted:
-    who = await person(request)
-    admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", who.id))
+    caller = await person(request)
+    admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", caller.id))
     allow, team = isinstance(body, Authorize), getattr(body, "team_id", "")
     await control.database.write(
-        lambda tx: service.decide(tx, who, body.user_code, allow=allow, now=control.clock(), team=team)
+        lambda tx: service.decide(tx, caller, body.user_code, allow=allow, now=control.clock(), team=team)
     )
     return Accepted(message="Authorized" if allow else "Denied")
 

@@ -49,14 +49,14 @@ class Slice:
         return Envelope(data=rows, pagination=position)
 
 
-def slicing(usual: int = 20, most: int = 100) -> Any:
+def slice_dependency(default: int = 20, maximum: int = 100) -> Any:
     """Return the dependency for a list with this default and maximum ``limit``."""
 
     async def read(
         request: Request,
         response: Response,
         *,
-        limit: Annotated[int, Query(ge=1, le=most, description="Rows per page.")] = usual,
+        limit: Annotated[int, Query(ge=1, le=maximum, description="Rows per page.")] = default,
         offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
         skip: Annotated[int, Query(ge=0, le=2**31, description="Another name for offset.")] = 0,
         envelope: Annotated[bool, Query(description="Answer with data and pagination.")] = False,

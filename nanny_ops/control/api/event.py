@@ -28,7 +28,7 @@ LIMITED: dict[int | str, dict[str, Any]] = {
 
 @router.get("", responses={200: {"model": Listed[FleetEvent]}})
 async def list_events(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     page: Paging,
     kind: Annotated[str, Query(max_length=64, description="guest.started, or guest for all guest events")] = "",
@@ -38,7 +38,7 @@ async def list_events(
     """List events, newest first; ``seq`` gives their order and the position from which the stream resumes."""
     check_choice("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
     found, total = await control.database.read(
-        lambda tx: service.page(tx, who, page.limit, page.offset, kind, about, after)
+        lambda tx: service.page(tx, person, page.limit, page.offset, kind, about, after)
     )
     return page.of(found, total)
 
@@ -46,7 +46,7 @@ async def list_events(
 @router.get("/stream", status_code=200, response_class=StreamResponse, responses=LIMITED)
 async def stream_events(
     request: Request,
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     peer: Peer,
     last_event_id: Annotated[str | None, Header(max_length=32)] = None,
@@ -56,15 +56,15 @@ async def stream_events(
     With Last-Event-ID, missed events come first, or one ``gap`` if they are no longer stored. The stream ends when the
     token does.
     """
-    if control.streams.owned(who.id) >= PER_PERSON:
+    if control.streams.owned(person.id) >= PER_PERSON:
         add_quota_headers(request.scope, Quota(PER_PERSON, 0, control.clock().timestamp() + SHARED_LIFETIME))
         raise RateLimited("You have too many open streams; close one.", retry_after=60)
     seen = position_of(last_event_id)
-    opened = control.streams.open(peer, who.id, seen)
-    control.streams.share(opened, who.id, [subject(team) for team in who.teams], (TOPIC,))
-    missed = await control.database.read(lambda tx: service.missed(tx, who, seen))
+    opened = control.streams.open(peer, person.id, seen)
+    control.streams.share(opened, person.id, [subject(team) for team in person.teams], (TOPIC,))
+    missed = await control.database.read(lambda tx: service.missed(tx, person, seen))
     frames = [(item.seq, data) for item in missed.items if (data := opened.encode(item.seq, item.payload)) is not None]
     if missed.gap is not None:
         frames = [(0, with_id(notice(missed.gap), missed.upto)), *frames]
     control.streams.go_live(opened, frames, missed.upto)
-    return StreamResponse(control.streams, opened, partial(is_still_authorized, request, who))
+    return StreamResponse(control.streams, opened, partial(is_still_authorized, request, person))

@@ -18,7 +18,7 @@ TEXT = {"content": {"text/plain": {"schema": {"type": "string"}}}, "description"
     "/metrics", response_class=Response, responses={200: TEXT, 404: {"description": "No such cluster in your teams"}}
 )
 async def export_fleet_metrics(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     cluster: Annotated[str, Query(max_length=255, description="Only this cluster: id or name")] = "",
 ) -> Response:
@@ -28,6 +28,6 @@ async def export_fleet_metrics(
     """
     now = control.clock()
     text = await control.database.read(
-        lambda tx: exposition(fleet.everything(tx, who, cluster, now), open_nodes(tx, who.teams))
+        lambda tx: exposition(fleet.list_for_export(tx, person, cluster, now), open_nodes(tx, person.teams))
     )
     return Response(text, media_type=CONTENT_TYPE_LATEST)

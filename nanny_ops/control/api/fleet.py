@@ -19,7 +19,7 @@ from nanny_ops.protocol.proxmox import GuestStatus, StorageStatus
 
 router = APIRouter(prefix="/api/proxmox", tags=["proxmox"])
 UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "Not found in your teams"}}
-ELSEWHERE: dict[int | str, dict[str, Any]] = {404: {"description": "No cluster or node of that name in your teams"}}
+UNKNOWN_SCOPE: dict[int | str, dict[str, Any]] = {404: {"description": "No cluster or node of that name in your teams"}}
 Word = Annotated[str, Query(max_length=255)]
 Gone = Annotated[bool, Query(description="List objects that are gone instead of existing ones")]
 FactState = Annotated[
@@ -30,15 +30,15 @@ Rows = Listed[dict[str, Any]]
 
 
 @router.get("/clusters", response_model=Listed[wire.ClusterRow])
-async def list_clusters(who: AsPerson, control: Control, page: Paging, name: Word = "") -> Rows:
+async def list_clusters(person: AsPerson, control: Control, page: Paging, name: Word = "") -> Rows:
     """List clusters; ``name`` is a part of the name."""
     now = control.clock()
-    return await _list(control, page, lambda tx: fleet.clusters(tx, who, page.limit, page.offset, name, now))
+    return await _list(control, page, lambda tx: fleet.clusters(tx, person, page.limit, page.offset, name, now))
 
 
-@router.get("/nodes", response_model=Listed[wire.NodeRow], responses=ELSEWHERE)
+@router.get("/nodes", response_model=Listed[wire.NodeRow], responses=UNKNOWN_SCOPE)
 async def list_nodes(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     page: Paging,
     cluster: Word = "",
@@ -51,13 +51,13 @@ async def list_nodes(
     now = control.clock()
     more = {"status": status, "fact": fact, "gone": gone}
     return await _list(
-        control, page, lambda tx: fleet.nodes(tx, who, page.limit, page.offset, cluster, name, now, **more)
+        control, page, lambda tx: fleet.nodes(tx, person, page.limit, page.offset, cluster, name, now, **more)
     )
 
 
-@router.get("/guests", response_model=Listed[wire.GuestRow], responses=ELSEWHERE)
+@router.get("/guests", response_model=Listed[wire.GuestRow], responses=UNKNOWN_SCOPE)
 async def list_guests(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     page: Paging,
     cluster: Word = "",
@@ -95,12 +95,12 @@ async def list_guests(
         fact=fact,
         gone=gone,
     )
-    return await _list(control, page, lambda tx: fleet.guests(tx, who, page.limit, page.offset, wanted, now))
+    return await _list(control, page, lambda tx: fleet.guests(tx, person, page.limit, page.offset, wanted, now))
 
 
-@router.get("/storages", response_model=Listed[wire.StorageRow], responses=ELSEWHERE)
+@router.get("/storages", response_model=Listed[wire.StorageRow], responses=UNKNOWN_SCOPE)
 async def list_storages(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     page: Paging,
     cluster: Word = "",
@@ -114,12 +114,12 @@ async def list_storages(
     check_choice("status", status, get_args(StorageStatus))
     now = control.clock()
     wanted = StorageFilter(cluster=cluster, node=node, kind=kind, status=status, name=name, full=full)
-    return await _list(control, page, lambda tx: fleet.storages(tx, who, page.limit, page.offset, wanted, now))
+    return await _list(control, page, lambda tx: fleet.storages(tx, person, page.limit, page.offset, wanted, now))
 
 
-@router.get("/tasks", response_model=Listed[wire.TaskRow], responses=ELSEWHERE)
+@router.get("/tasks", response_model=Listed[wire.TaskRow], responses=UNKNOWN_SCOPE)
 async def list_tasks(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     page: Paging,
     cluster: Word = "",
@@ -131,39 +131,39 @@ async def list_tasks(
     """List tasks that failed, newest first; ``kind`` is vzdump, qmigrate and so on, ``about`` a guest's ID."""
     now = control.clock()
     wanted = TaskFilter(cluster=cluster, node=node, kind=kind, about=about, id_prefix=id_prefix)
-    return await _list(control, page, lambda tx: fleet.tasks(tx, who, page.limit, page.offset, wanted, now))
+    return await _list(control, page, lambda tx: fleet.tasks(tx, person, page.limit, page.offset, wanted, now))
 
 
 @router.get("/clusters/{key}", response_model=wire.ClusterDetail, responses=UNKNOWN)
-async def get_cluster(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
+async def get_cluster(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one cluster with all reported data and the quality of each section."""
-    return await control.database.read(lambda tx: fleet.cluster(tx, who, key, control.clock()))
+    return await control.database.read(lambda tx: fleet.cluster(tx, person, key, control.clock()))
 
 
 @router.get("/nodes/{key}", response_model=wire.NodeDetail, responses=UNKNOWN)
-async def get_node(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
+async def get_node(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one node with all reported data and the quality of each section."""
-    return await control.database.read(lambda tx: fleet.node(tx, who, key, control.clock()))
+    return await control.database.read(lambda tx: fleet.node(tx, person, key, control.clock()))
 
 
 @router.get("/guests/{key}", response_model=wire.GuestDetail, responses=UNKNOWN)
-async def get_guest(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
+async def get_guest(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one guest with all reported data and the quality of each section."""
-    return await control.database.read(lambda tx: fleet.guest(tx, who, key, control.clock()))
+    return await control.database.read(lambda tx: fleet.guest(tx, person, key, control.clock()))
 
 
 @router.get("/storages/{key}", response_model=wire.StorageDetail, responses=UNKNOWN)
-async def get_storage(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
+async def get_storage(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one storage and the quality of its data."""
-    return await control.database.read(lambda tx: fleet.storage(tx, who, key, control.clock()))
+    return await control.database.read(lambda tx: fleet.storage(tx, person, key, control.clock()))
 
 
 @router.get("/tasks/{key}", response_model=wire.TaskDetail, responses=UNKNOWN)
-async def get_task(key: str, who: AsPerson, control: Control) -> dict[str, Any]:
+async def get_task(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one task that failed, by id or UPID."""
-    return await control.database.read(lambda tx: fleet.task(tx, who, key, control.clock()))
+    return await control.database.read(lambda tx: fleet.task(tx, person, key, control.clock()))
 
 
-async def _list(control: State, page: Page, look: Callable[[Tx], fleet.Page]) -> Rows:
-    found = await control.database.read(look)
+async def _list(control: State, page: Page, query: Callable[[Tx], fleet.Page]) -> Rows:
+    found = await control.database.read(query)
     return page.of(found.items, found.total)

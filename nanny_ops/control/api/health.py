@@ -65,8 +65,10 @@ async def get_readiness(control: Control) -> JSONResponse:
         "redis": "not_configured",
         "clickhouse": "not_configured",
     }
-    fine = control.phase == "ready" and checks["database"] == "connected"
-    return JSONResponse({"ready": fine, "checks": checks}, 200 if fine else 503, headers=None if fine else RETRY)
+    is_ready = control.phase == "ready" and checks["database"] == "connected"
+    return JSONResponse(
+        {"ready": is_ready, "checks": checks}, 200 if is_ready else 503, headers=None if is_ready else RETRY
+    )
 
 
 @router.get("/api/health")
@@ -78,10 +80,10 @@ async def get_chat_health() -> Liveness:
 @router.get("/health/dependencies")
 async def get_dependencies(request: Request, control: Control) -> DependencyReport:
     """Check the database, the models and the identity provider. Needs a token, except on loopback without a proxy."""
-    who = None if browser.is_local(request) and "authorization" not in request.headers else await person(request)
+    caller = None if browser.is_local(request) and "authorization" not in request.headers else await person(request)
     checker = getattr(request.app.state, "checker", None) or Checker(control.database, control.settings)
     request.app.state.checker = checker
-    return await checker.report(who, control.clock())
+    return await checker.report(caller, control.clock())
 
 
 @router.get(

@@ -20,31 +20,46 @@ Steps = Annotated[history.Resolution, Query(description="raw for two days; 5min,
 
 @router.get("/guests/{key}/history", response_model=UsageHistory, responses=REFUSALS)
 async def get_guest_history(
-    key: str, who: AsPerson, control: Control, resolution: Steps = "5min", since: Instant = None, until: Instant = None
+    key: str,
+    person: AsPerson,
+    control: Control,
+    resolution: Steps = "5min",
+    since: Instant = None,
+    until: Instant = None,
 ) -> dict[str, Any]:
     """Show the usage of a guest, oldest first: the newest 2,000 points of the period."""
-    return await _read(control, who, "guest", key, resolution, since, until)
+    return await _read(control, person, "guest", key, resolution, since, until)
 
 
 @router.get("/nodes/{key}/history", response_model=UsageHistory, responses=REFUSALS)
 async def get_node_history(
-    key: str, who: AsPerson, control: Control, resolution: Steps = "5min", since: Instant = None, until: Instant = None
+    key: str,
+    person: AsPerson,
+    control: Control,
+    resolution: Steps = "5min",
+    since: Instant = None,
+    until: Instant = None,
 ) -> dict[str, Any]:
     """Show the usage of a node, oldest first: the newest 2,000 points of the period."""
-    return await _read(control, who, "node", key, resolution, since, until)
+    return await _read(control, person, "node", key, resolution, since, until)
 
 
 @router.get("/storages/{key}/history", response_model=UsageHistory, responses=REFUSALS)
 async def get_storage_history(
-    key: str, who: AsPerson, control: Control, resolution: Steps = "5min", since: Instant = None, until: Instant = None
+    key: str,
+    person: AsPerson,
+    control: Control,
+    resolution: Steps = "5min",
+    since: Instant = None,
+    until: Instant = None,
 ) -> dict[str, Any]:
     """Show the usage of a storage, oldest first: the newest 2,000 points of the period."""
-    return await _read(control, who, "storage", key, resolution, since, until)
+    return await _read(control, person, "storage", key, resolution, since, until)
 
 
 async def _read(
     control: State,
-    who: Person,
+    person: Person,
     noun: fleet.MeasuredNoun,
     key: str,
     resolution: history.Resolution,
@@ -54,6 +69,6 @@ async def _read(
     now = control.clock()
     return await control.database.read(
         lambda tx: history.read(
-            tx, history.parse_query(fleet.measured(tx, who, noun, key), resolution, since, until, now)
+            tx, history.parse_query(fleet.measured(tx, person, noun, key), resolution, since, until, now)
         )
     )

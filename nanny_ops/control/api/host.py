@@ -11,12 +11,12 @@ from nanny_ops.control.services import host as service
 from nanny_ops.protocol.host import MOST, USUAL, HostRow
 
 router = APIRouter(prefix="/api/hosts", tags=["hosts"])
-LISTED: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow]}}
+LIST_RESPONSES: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow]}}
 
 
-@router.get("", responses=LISTED, response_class=Response)
+@router.get("", responses=LIST_RESPONSES, response_class=Response)
 async def list_hosts(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     limit: Annotated[int, Query(ge=1, le=MOST, description="Rows per page.")] = USUAL,
     offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
@@ -26,7 +26,7 @@ async def list_hosts(
     Revoked hosts and guests that are gone are omitted.
     """
     now = control.clock()
-    found, total = await control.database.read(lambda tx: service.page(tx, who, limit, offset, now))
+    found, total = await control.database.read(lambda tx: service.page(tx, person, limit, offset, now))
     # Serialize directly: validating a thousand of our own rows again would take longer than the rest of the request.
     body = {"items": [vars(row) for row in found], "total": total, "limit": limit, "offset": offset}
     return Response(to_json(body), media_type="application/json", headers={"X-Total-Count": str(total)})

@@ -40,7 +40,7 @@ REQUEST, TURN = TypeAdapter(InvestigationRequest), TypeAdapter(InvestigationTurn
 #: The model that a completion names if its turn names none; the settings decide who answers.
 DEFAULT_MODEL = "tensorzero::function_name::diagnose_and_heal"
 #: Fields that look as if they named a guest. Other unknown fields are ignored, as in release 0.1.0.
-MISTAKEN_FIELDS = ("lxc_id", "guest", "guest_id", "vm_id")
+MISNAMED_FIELDS = ("lxc_id", "guest", "guest_id", "vm_id")
 EXAMPLES: dict[str, Any] = {
     "create": {"value": {"agent_id": "agent-123", "issue": "PostgreSQL answers slowly", "priority": "high"}},
     "turn": {
@@ -71,39 +71,39 @@ REFUSED = {**MISSING, 409: {"description": "The state of the investigation or it
 @router.post("", status_code=201, response_model=Investigation, responses=CREATED)
 async def create_investigation(
     body: Annotated[dict[str, Any], Body(openapi_examples=EXAMPLES)],
-    who: AsAnyone,
+    caller: AsAnyone,
     control: Control,
     idempotency_key: Key = "",
 ) -> Investigation | Response:
     """Start an investigation; with ``investigation_id`` the body is a turn of one that is open."""
     if body.get("investigation_id"):
         turn = _validate(TURN, body)
-        return JSONResponse(asdict(await append_investigation_turn(turn.investigation_id, turn, who, control)))
+        return JSONResponse(asdict(await append_investigation_turn(turn.investigation_id, turn, caller, control)))
     if "messages" in body:
         raise BadRequest("A model turn needs the investigation_id of an open investigation.")
-    if mistaken := next((name for name in MISTAKEN_FIELDS if body.get(name)), None):
-        raise ValidationFailed(f"{mistaken}: name the guest in the field vmid.", field=mistaken)
+    if misnamed := next((name for name in MISNAMED_FIELDS if body.get(name)), None):
+        raise ValidationFailed(f"{misnamed}: name the guest in the field vmid.", field=misnamed)
     request = service.KIND.apply_settings(_validate(REQUEST, body), control.settings)
-    if isinstance(who, HostAgent):
-        operation = await control.database.write(lambda tx: service.create_own(tx, who, request, control.clock()))
+    if isinstance(caller, HostAgent):
+        operation = await control.database.write(lambda tx: service.create_own(tx, caller, request, control.clock()))
     else:
-        operation, _ = await place_order(control, who, "investigation", request, idempotency_key)
+        operation, _ = await place_order(control, caller, "investigation", request, idempotency_key)
     return service.KIND.to_response(operation)
 
 
 @router.post("/{investigation_id}/messages", responses=ANSWERED)
 async def append_investigation_turn(
-    investigation_id: str, body: InvestigationTurn, who: AsAnyone, control: Control
+    investigation_id: str, body: InvestigationTurn, caller: AsAnyone, control: Control
 ) -> ChatCompletion:
     """Take a turn: send the system's description or a step's results, and get the next step or the diagnosis."""
     messages = [message.content for message in body.messages if message.role == "user"]
     if not messages:
         raise ValidationFailed("messages: one of them must have the role user.", field="messages")
     turn = control.legacy.read_turn(messages) if body.turn is None else Turn(messages[-1], body.turn)
-    answer = await control.investigator.take_turn(who, investigation_id, turn)
+    answer = await control.investigator.run_turn(caller, investigation_id, turn)
     content: object = answer.content
     if turn.uses_shell and isinstance(content, DiagnosticStep):
-        content = control.legacy.write_step(content, strings=is_legacy(who))
+        content = control.legacy.write_step(content, strings=is_legacy(caller))
     return ChatCompletion(
         id=f"chatcmpl-{uuid.uuid4()}",
         created=int(control.clock().timestamp()),
@@ -134,10 +134,10 @@ async def list_investigations(
 
 
 @router.get("/{investigation_id}", responses=MISSING)
-async def get_investigation(investigation_id: str, who: AsAnyone, control: Control) -> Investigation:
+async def get_investigation(investigation_id: str, caller: AsAnyone, control: Control) -> Investigation:
     """Show an investigation with its diagnosis, to people of the team and to its agent."""
     return await control.database.read(
-        lambda tx: service.KIND.to_detail(tx, service.get(tx, who, investigation_id), control.clock())
+        lambda tx: service.KIND.to_detail(tx, service.get(tx, caller, investigation_id), control.clock())
     )
 
 

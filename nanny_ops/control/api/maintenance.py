@@ -16,15 +16,15 @@ EXAMPLES: dict[str, Any] = {
     "the plan": {"value": {"nodes": ["pve1", "pve2"], "policy": {"mode": "dry-run"}}},
     "patch two nodes": {"value": {"nodes": ["pve1", "pve2"], "policy": {"mode": "apply"}, "restart_containers": True}},
 }
-ACTED: dict[int | str, dict[str, Any]] = {
+ACTION_RESPONSES: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such maintenance"},
     409: {"description": "Its state does not allow it"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "The maintenance that the same Idempotency-Key started before", "model": Maintenance},
     400: {"description": "No shipped script fits a node"},
-    403: ACTED[403],
+    403: ACTION_RESPONSES[403],
     404: {"description": "No such node, team or script"},
     409: {"description": "A node is in another maintenance, or its agent or local policy does not allow it"},
 }
@@ -32,7 +32,7 @@ NewMaintenance: Any = Annotated[strict(MaintenanceRequest, "NewMaintenance"), Bo
 Force = Annotated[bool, Query(description="End it at once and undo nothing, for a node that does not come back")]
 
 
-@router.post("", status_code=201, responses=PLACED)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_maintenance(
     body: NewMaintenance, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> Maintenance:
@@ -52,23 +52,23 @@ add_routes(
     router,
     "maintenance",
     list=Route("List maintenances and plans, newest first."),
-    get=Route("Show a maintenance with the step, the gates and the guests of each node.", {404: ACTED[404]}),
+    get=Route("Show a maintenance with the step, the gates and the guests of each node.", {404: ACTION_RESPONSES[404]}),
 )
 
 
-@router.post("/{order_id}/pause", responses=ACTED)
+@router.post("/{order_id}/pause", responses=ACTION_RESPONSES)
 async def pause_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
     """Begin nothing more; a running migration, patch or reboot finishes. Needs the role operator."""
     return await _act(control, person, order_id, "pause")
 
 
-@router.post("/{order_id}/resume", responses=ACTED)
+@router.post("/{order_id}/resume", responses=ACTION_RESPONSES)
 async def resume_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
     """Check the gates again and go on; a failed step is repeated. Needs the role operator."""
     return await _act(control, person, order_id, "resume")
 
 
-@router.post("/{order_id}/abort", responses=ACTED)
+@router.post("/{order_id}/abort", responses=ACTION_RESPONSES)
 async def abort_maintenance(order_id: str, person: AsPerson, control: Control, force: Force = False) -> Maintenance:
     """Let a running patch or reboot finish, bring every guest home, and end. Needs the role operator."""
     return await _act(control, person, order_id, "abort", force=force)

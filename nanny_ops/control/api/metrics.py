@@ -51,8 +51,8 @@ class Reading(RootModel[dict[str, Any]]):
     """One reading of a host: fields of SystemMetrics, without those that its agent did not send."""
 
 
-TAKEN = b'{"success":true,"message":"Metrics ingested successfully"}'
-HEADERS = ((b"content-type", b"application/json"), (b"content-length", str(len(TAKEN)).encode()))
+ACCEPTED_BODY = b'{"success":true,"message":"Metrics ingested successfully"}'
+HEADERS = ((b"content-type", b"application/json"), (b"content-length", str(len(ACCEPTED_BODY)).encode()))
 REFUSALS: dict[int | str, dict[str, Any]] = {
     200: {"description": "Written", "model": Accepted},
     400: {"description": "The body is not JSON, or a field has a wrong value; details name it"},
@@ -77,7 +77,7 @@ async def ingest_metrics(request: Request, control: Control) -> Response:
     if (action := control.legacy.read_action(raw)) is not None:
         return await control.legacy.answer_action(request, action, partial(_keep, control, request.scope))
     await _ingest(control, request.headers.get("authorization"), raw, request.scope)
-    return Response(TAKEN, media_type="application/json")
+    return Response(ACCEPTED_BODY, media_type="application/json")
 
 
 async def ingest_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
@@ -95,33 +95,33 @@ async def ingest_directly(control: State, scope: Scope, receive: Receive, send: 
         return
     await _ingest(control, authorization, raw, scope)
     await send({"type": "http.response.start", "status": 200, "headers": list(HEADERS)})
-    await send({"type": "http.response.body", "body": TAKEN})
+    await send({"type": "http.response.body", "body": ACCEPTED_BODY})
 
 
 async def _ingest(control: State, authorization: str | None, raw: bytes, scope: Scope) -> None:
-    who, _ = await control.sessions.resolve(bearer(authorization), control.clock())
-    scope["state"]["principal"] = who
-    if not isinstance(who, HostAgent):
+    caller, _ = await control.sessions.resolve(bearer(authorization), control.clock())
+    scope["state"]["principal"] = caller
+    if not isinstance(caller, HostAgent):
         raise Forbidden("This needs an agent's token; the given token belongs to a user.")
     reading = READING.parse(raw)
-    await _keep(control, scope, who, reading, raw)
-    if who.dialect != GUIDE:
-        await set_dialect(control, who.id, GUIDE)
+    await _keep(control, scope, caller, reading, raw)
+    if caller.dialect != GUIDE:
+        await set_dialect(control, caller.id, GUIDE)
 
 
-async def _keep(control: State, scope: Scope, who: HostAgent, reading: SystemMetrics, raw: bytes) -> None:
+async def _keep(control: State, scope: Scope, caller: HostAgent, reading: SystemMetrics, raw: bytes) -> None:
     now = control.clock()
 
     def within_limits(at: datetime) -> None:
-        admit(scope, control.limits.reading(who.id, at.timestamp(), now.timestamp()))
+        admit(scope, control.limits.reading(caller.id, at.timestamp(), now.timestamp()))
 
-    await control.readings.ingest(control.database, who, reading, raw, now, within_limits)
+    await control.readings.ingest(control.database, caller, reading, raw, now, within_limits)
 
 
 @router.get("/api/agent/{agent_id}/metrics", responses={**UNKNOWN, 200: {"model": Listed[Reading]}})
 async def list_agent_metrics(
     agent_id: str,
-    who: AsPerson,
+    caller: AsPerson,
     control: Control,
     since: Instant = None,
     until: Instant = None,
@@ -131,7 +131,7 @@ async def list_agent_metrics(
     """List the readings of an agent, newest first, from ``since`` up to, but not including, ``until``."""
     between = service.between(since, until)
     found, total = await control.database.read(
-        lambda tx: service.page(tx, agents.seen_by(tx, who, agent_id), between, limit, offset)
+        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), between, limit, offset)
     )
     head = f'{{"total":{total},"limit":{limit},"offset":{offset},"items":['.encode()
     body = head + b",".join(map(service.to_response, found)) + b"]}"
@@ -139,10 +139,10 @@ async def list_agent_metrics(
 
 
 @router.get("/api/agent/{agent_id}/metrics/latest", responses={**UNKNOWN, 200: {"model": Reading}})
-async def get_latest_agent_metrics(agent_id: str, who: AsPerson, control: Control) -> Response:
+async def get_latest_agent_metrics(agent_id: str, caller: AsPerson, control: Control) -> Response:
     """Show the newest reading of an agent."""
     found, _ = await control.database.read(
-        lambda tx: service.page(tx, agents.seen_by(tx, who, agent_id), (None, None), 1, 0)
+        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), (None, None), 1, 0)
     )
     if not found:
         raise NotFound("No readings of this agent are stored.")

@@ -17,7 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from nanny_ops.control.api import cors
 from nanny_ops.control.api.address import API_VERSION, canonical
 from nanny_ops.control.api.problem import is_flat, render
-from nanny_ops.control.api.request_body import PATIENCE
+from nanny_ops.control.api.request_body import READ_TIMEOUT
 from nanny_ops.control.api.router_loader import Direct
 from nanny_ops.control.api.state import State
 from nanny_ops.errors import BodyLate, NannyError, TooLarge, Unavailable
@@ -44,12 +44,12 @@ class Gate:
         app: ASGIApp,
         state: State,
         direct: Mapping[tuple[str, str], Direct],
-        patience: float = PATIENCE,
+        timeout: float = READ_TIMEOUT,
         load: Callable[[str], None] = lambda _path: None,
     ) -> None:
-        """Pass requests to ``app`` while ``state`` is ready; a body must arrive within ``patience`` seconds."""
+        """Pass requests to ``app`` while ``state`` is ready; a body must arrive within ``timeout`` seconds."""
         self._app = app
-        self._patience = patience
+        self._patience = timeout
         self._state = state
         self._direct = direct
         self._load = load
@@ -107,18 +107,18 @@ def _announced(scope: Scope) -> int:
     return int(length) if length.isdigit() else 0
 
 
-def _capped(receive: Receive, patience: float) -> Receive:
+def _capped(receive: Receive, timeout: float) -> Receive:
     """Count the bytes of a body without Content-Length; fail with 413 beyond the cap and with 408 if it is late.
 
     After the body, a receive waits for the disconnect, which may take as long as the response streams.
     """
     size = 0
-    coming = True
-    until = asyncio.get_running_loop().time() + patience
+    more_body = True
+    until = asyncio.get_running_loop().time() + timeout
 
     async def capped() -> Message:
-        nonlocal size, coming
-        if not coming:
+        nonlocal size, more_body
+        if not more_body:
             return await receive()
         # HTTPException is the only error that the framework's body parser propagates.
         try:
@@ -126,7 +126,7 @@ def _capped(receive: Receive, patience: float) -> Receive:
                 message = await receive()
         except TimeoutError:
             raise HTTPException(BodyLate.status) from None
-        coming = message.get("more_body", False)
+        more_body = message.get("more_body", False)
         size += len(message.get("body", b""))
         if size > BODY_CAP:
             raise HTTPException(TooLarge.status)

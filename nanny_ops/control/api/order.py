@@ -183,7 +183,7 @@ MISSING: Responses = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such order, agent, guest or script"},
 }
-PLACED: Responses = {
+CREATE_RESPONSES: Responses = {
     **MISSING,
     200: {"description": "The order that the same Idempotency-Key created before", "model": Order},
     400: {"description": "No shipped script fits the target"},
@@ -202,7 +202,7 @@ NewOrder: Any = Annotated[
 ]
 
 
-@router.post("", status_code=201, response_model=Order, responses=dict(PLACED))
+@router.post("", status_code=201, response_model=Order, responses=dict(CREATE_RESPONSES))
 async def create_order(
     body: NewOrder, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> Order:

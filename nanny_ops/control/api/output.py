@@ -93,7 +93,7 @@ async def append_operation_output(operation_id: str, body: OutputChunk, agent: A
 def _append(outputs: Outputs, operation_id: str, chunk: OutputChunk) -> int:
     """Store a chunk and return the number of bytes that are now final."""
     outputs.append(operation_id, chunk.stream, chunk.offset, chunk.text.encode("utf-8", "replace"))
-    return outputs.settled(operation_id, chunk.stream)
+    return outputs.stable_size(operation_id, chunk.stream)
 
 
 Window = tuple[int, int | None, bool]

@@ -7,7 +7,7 @@ from fastapi import APIRouter, Query, Response
 from nanny_ops.control.api.page import Listed
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import package as service
-from nanny_ops.control.store.package import Wanted
+from nanny_ops.control.store.package import PackageFilter
 from nanny_ops.protocol.fleet import PackageRow
 
 router = APIRouter(prefix="/api/packages", tags=["packages"])
@@ -20,7 +20,7 @@ Word = Annotated[str | None, Query(min_length=1, max_length=255)]
     responses={422: {"description": "A parameter has an invalid value; details name it"}},
 )
 async def find_packages(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     response: Response,
     name: Annotated[str, Query(min_length=1, max_length=255, examples=["openssl"])],
@@ -36,7 +36,9 @@ async def find_packages(
 
     ``below`` selects installed versions that are older; ``target`` is ``host`` or ``lxc:<vmid>``.
     """
-    wanted = Wanted(name=name, target=target, agent_id=agent_id, security=security, pending=pending)
-    found = await control.database.read(lambda tx: service.find(tx, who, wanted, below, limit, offset, control.clock()))
+    wanted = PackageFilter(name=name, target=target, agent_id=agent_id, security=security, pending=pending)
+    found = await control.database.read(
+        lambda tx: service.find(tx, person, wanted, below, limit, offset, control.clock())
+    )
     response.headers["X-Total-Count"] = str(found.total)
     return {"items": found.items, "total": found.total, "limit": limit, "offset": offset}

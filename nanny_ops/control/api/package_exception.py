@@ -10,7 +10,7 @@ from nanny_ops.control.api.page import IdPrefix, Listed, Paging
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import package_exception as service
 from nanny_ops.control.store import package_exception as store
-from nanny_ops.control.store.package_exception import Held
+from nanny_ops.control.store.package_exception import HeldPackage
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
 
@@ -84,6 +84,6 @@ async def delete_package_exception(exception_id: str, person: AsPerson, control:
     return await _with_reach(control, row, now)
 
 
-async def _with_reach(control: State, row: Held, now: datetime) -> PackageException:
+async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
     """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
     return service.to_response(row, now, await control.database.read(lambda tx: service.reach(tx, row, now)))

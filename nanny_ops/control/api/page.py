@@ -13,7 +13,7 @@ IdPrefix = Annotated[
     str, Query(alias="id", max_length=64, description="Only ids with this prefix, with or without the kind")
 ]
 #: Default and maximum rows per page.
-USUAL, MOST = 50, 500
+DEFAULT_LIMIT, MAX_LIMIT = 50, 500
 
 
 class Listed(BaseModel, Generic[T]):
@@ -31,7 +31,7 @@ class Page:
 
     request: Request
     response: Response
-    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows per page.")] = USUAL
+    limit: Annotated[int, Query(ge=1, le=MAX_LIMIT, description="Rows per page.")] = DEFAULT_LIMIT
     offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0
 
     def of(self, items: Sequence[T], total: int) -> Listed[T]:

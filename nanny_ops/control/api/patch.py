@@ -32,7 +32,7 @@ EXAMPLES: dict[str, Any] = {
     "dry run in a container": {"value": {"agent_id": "agent-123", "mode": "dry-run", "lxc_id": "lxc-100"}},
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "The operation that the same Idempotency-Key created before", "model": PatchOperation},
     400: {"description": "No shipped script fits the target"},
     403: {"description": "The role does not allow it"},
@@ -55,7 +55,7 @@ else:
 REQUEST, PATCH_OPERATION = TypeAdapter(Request), TypeAdapter(PatchOperation)
 
 
-@router.post("", status_code=201, responses=PLACED)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_patch(
     body: Annotated[Request, Body(openapi_examples=EXAMPLES)],
     person: AsPerson,

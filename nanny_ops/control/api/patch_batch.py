@@ -31,7 +31,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such batch"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "A preview, or the batch that the same Idempotency-Key created before", "model": PatchBatch},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such team or script"},
@@ -46,7 +46,7 @@ class BatchOrder(BatchRequest):
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
 
-@router.post("", status_code=201, responses=PLACED)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_patch_batch(
     body: Annotated[BatchOrder, Body(openapi_examples=EXAMPLES)],
     person: AsPerson,
@@ -59,7 +59,7 @@ async def create_patch_batch(
     Matching targets that are skipped are listed with the reason. With ``dry`` nothing is placed.
     """
     usual = control.settings
-    terms = options.settled(body.order, usual.snapshot_keep, usual.snapshot_max_age_hours)
+    terms = options.with_defaults(body.order, usual.snapshot_keep, usual.snapshot_max_age_hours)
     request = replace(body, order=terms)
     planned = await agent_query.plan(
         control, lambda tx: service.plan(tx, person, request, idempotency_key, control.clock())

@@ -26,7 +26,7 @@ EXAMPLES: dict[str, Any] = {
     }
 }
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such report in your teams"}}
-TAKEN: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "The report that was created with the same Idempotency-Key", "model": PlayReport},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such team"},
@@ -42,7 +42,7 @@ class NewPlayReport(PlayReportRequest):
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "ignore"}
 
 
-@router.post("", status_code=201, responses=TAKEN)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_play_report(
     body: Annotated[NewPlayReport, Body(openapi_examples=EXAMPLES)],
     person: AsPerson,

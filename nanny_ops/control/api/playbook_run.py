@@ -41,7 +41,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such run"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **ABSENT,
     403: {"description": "Only admins of a team run playbooks"},
     404: {"description": "No such playbook or team"},
@@ -65,7 +65,7 @@ class PlaybookRunOrder(PlaybookRunRequest):
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
 
-@router.post("", status_code=201, responses={**PLACED, 200: REPEATED})
+@router.post("", status_code=201, responses={**CREATE_RESPONSES, 200: REPEATED})
 async def create_playbook_run(
     body: Annotated[PlaybookRunOrder, Body(openapi_examples=EXAMPLES)],
     person: AsPerson,
@@ -79,7 +79,7 @@ async def create_playbook_run(
     ``no_check_first`` with a reason, which is audited.
     """
     await control.database.read(lambda tx: service.check_limit(tx, person, body))
-    entry, digest = await asyncio.to_thread(_found, control, body)
+    entry, digest = await asyncio.to_thread(_find_playbook, control, body)
     home, settings, now = control.folders.home, control.settings, control.clock()
     run, new = await control.database.write(
         lambda tx: service.place(tx, person, body, entry, digest, home, settings, now, idempotency_key)
@@ -89,7 +89,7 @@ async def create_playbook_run(
     return KIND.to_response(run)
 
 
-@router.post("/scope", responses=PLACED)
+@router.post("/scope", responses=CREATE_RESPONSES)
 async def preview_playbook_run(
     body: Annotated[PlaybookRunOrder, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> PlaybookScope:
@@ -163,7 +163,7 @@ async def get_playbook_run_output(
     return Response(data, media_type="text/plain", headers={**HEADERS, "X-Run-Status": run.status})
 
 
-def _found(control: State, request: PlaybookRunRequest) -> tuple[Entry, str]:
+def _find_playbook(control: State, request: PlaybookRunRequest) -> tuple[Entry, str]:
     require_ansible()
     require_readable(control.settings)
     entry = control.catalogue.find(request.playbook)

@@ -79,9 +79,9 @@ async def report_qemu(request: Request, agent: AsAgent, control: Control) -> Acc
 async def _ingest(request: Request, control: State, agent: HostAgent, name: str, take: Callable[..., None]) -> None:
     """Store a report of the object ``name``; refuse one that comes too soon and contains nothing new."""
     now = control.clock()
-    of = (agent.id, request.url.path, name, now.timestamp())
-    quota = control.limits.report(*of)
+    key = (agent.id, request.url.path, name, now.timestamp())
+    quota = control.limits.report(*key)
     add_quota_headers(request.scope, quota)
     too_soon = refusal(quota)
     await control.database.write(lambda tx: take(tx, agent, now=now, too_soon=too_soon))
-    add_quota_headers(request.scope, control.limits.reported(*of))
+    add_quota_headers(request.scope, control.limits.reported(*key))

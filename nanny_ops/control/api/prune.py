@@ -46,14 +46,14 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such order"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "A preview, or there was nothing to order", "model": Pruning},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such guest, agent or cluster"},
 }
 
 
-@router.post("", status_code=201, responses=PLACED)
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
 async def create_prune(
     body: Annotated[Request, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, response: Response
 ) -> Pruning:

@@ -53,15 +53,15 @@ async def open_directly(control: State, scope: Scope, receive: Receive, send: Se
 
 
 async def _open(request: Request, control: State, peer: str, last_event_id: str | None) -> StreamResponse:
-    who = (await session(request))[0] if "authorization" in request.headers else None
-    owner = who.id if who is not None else None
+    caller = (await session(request))[0] if "authorization" in request.headers else None
+    owner = caller.id if caller is not None else None
     if owner is None and control.streams.unbound(peer) >= UNBOUND_PER_PEER:
         add_quota_headers(request.scope, Quota(UNBOUND_PER_PEER, 0, control.clock().timestamp() + UNBOUND_LIFETIME))
         raise RateLimited(
             "Too many streams are open from this address without a subscription.", retry_after=UNBOUND_LIFETIME
         )
     stream = control.streams.open(peer, owner, position_of(last_event_id))
-    if is_legacy(who):
+    if is_legacy(caller):
         stream.opening = control.legacy.greeting(stream.client_id)
     return StreamResponse(control.streams, stream)
 
@@ -101,7 +101,7 @@ async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) 
         frames = _after(missed.gap, frames)
     control.streams.go_live(stream, frames, missed.upto)
     if replaced:
-        await _note_replacement(control, agent)
+        await _record_replacement(control, agent)
     return Response(status_code=204)
 
 
@@ -111,7 +111,7 @@ def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]
     return [(0, data) for data in (*rest, with_id(last, gap.resumes_after))]
 
 
-async def _note_replacement(control: State, agent: HostAgent) -> None:
+async def _record_replacement(control: State, agent: HostAgent) -> None:
     now = control.clock()
     if control.replacements.note(agent.id, now):
         await control.database.write(lambda tx: duplicate.flag(tx, agent.id, duplicate.REPLACED, now))

@@ -20,7 +20,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such reboot or agent"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **MISSING,
     200: {"description": "The reboot that the same Idempotency-Key created before", "model": Reboot},
     409: {
@@ -32,7 +32,7 @@ PLACED: dict[int | str, dict[str, Any]] = {
 add_routes(
     router,
     "reboot",
-    create=Route("Order the reboot of a host or a guest; needs the role operator.", PLACED, EXAMPLES),
+    create=Route("Order the reboot of a host or a guest; needs the role operator.", CREATE_RESPONSES, EXAMPLES),
     list=Route("List reboots, newest first; all filters must match."),
     get=Route("Show a reboot.", MISSING),
     cancel=Route(

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 from fastapi import APIRouter
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
-from nanny_ops.control.api.envelope import Envelope, Slice, slicing
+from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import reference as service
 from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
@@ -16,10 +16,10 @@ CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "The name is t
 
 @router.get("")
 async def list_references(
-    who: AsUser, control: Control, page: Annotated[Slice, slicing(usual=1000, most=1000)]
+    person: AsUser, control: Control, page: Annotated[Slice, slice_dependency(default=1000, maximum=1000)]
 ) -> ReferenceList | Envelope[Reference]:
     """List the built-in references, then the saved ones."""
-    rows = await control.database.read(lambda tx: service.every(tx, who))
+    rows = await control.database.read(lambda tx: service.every(tx, person))
     found = page.of(rows[page.offset : page.offset + page.limit], len(rows))
     if isinstance(found, Envelope):
         return found
@@ -27,24 +27,24 @@ async def list_references(
 
 
 @router.post("", responses=CONFLICT, dependencies=[INVALID_IS_400])
-async def create_reference(body: ReferenceRequest, who: AsUser, control: Control) -> Reference:
+async def create_reference(body: ReferenceRequest, person: AsUser, control: Control) -> Reference:
     """Save a reference. Needs the role operator."""
-    return await control.database.write(lambda tx: service.create(tx, who, body, control.clock()))
+    return await control.database.write(lambda tx: service.create(tx, person, body, control.clock()))
 
 
 @router.get("/{reference_id}")
-async def get_reference(reference_id: int, who: AsUser, control: Control) -> Reference:
+async def get_reference(reference_id: int, person: AsUser, control: Control) -> Reference:
     """Show a reference."""
-    return await control.database.read(lambda tx: service.visible(tx, who, reference_id))
+    return await control.database.read(lambda tx: service.visible(tx, person, reference_id))
 
 
 @router.put("/{reference_id}", dependencies=[INVALID_IS_400])
-async def change_reference(reference_id: int, body: ReferenceChange, who: AsUser, control: Control) -> Reference:
+async def change_reference(reference_id: int, body: ReferenceChange, person: AsUser, control: Control) -> Reference:
     """Change a saved reference. Needs the role operator."""
-    return await control.database.write(lambda tx: service.change(tx, who, reference_id, body, control.clock()))
+    return await control.database.write(lambda tx: service.change(tx, person, reference_id, body, control.clock()))
 
 
 @router.delete("/{reference_id}")
-async def delete_reference(reference_id: int, who: AsUser, control: Control) -> Reference:
+async def delete_reference(reference_id: int, person: AsUser, control: Control) -> Reference:
     """Delete a saved reference. Needs the role operator."""
-    return await control.database.write(lambda tx: service.remove(tx, who, reference_id, control.clock()))
+    return await control.database.write(lambda tx: service.remove(tx, person, reference_id, control.clock()))

@@ -23,7 +23,7 @@ from nanny_ops.protocol.signature import ScriptSignatures
 
 router = APIRouter(prefix="/api/releases", tags=["releases"])
 #: Seconds that one upload may take.
-PATIENCE = 1800
+UPLOAD_TIMEOUT = 1800
 RANGE = re.compile(r"bytes=(\d{1,12})-")
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such release"}}
 ARCHIVE = {"application/x-tar": {"schema": {"type": "string", "format": "binary"}}}
@@ -79,12 +79,12 @@ async def get_release(release_id: str, person: AsPerson, control: Control) -> Re
 @router.get("/{release_id}/archive", response_class=Response, responses=BYTES)
 async def download_release(
     release_id: str,
-    who: AsAnyone,
+    caller: AsAnyone,
     control: Control,
     range: Annotated[str | None, Header(max_length=128)] = None,  # noqa: A002
 ) -> Response:
     """Download the archive; with a Range header an interrupted download continues."""
-    release = await control.database.read(lambda tx: service.named(tx, release_id, who.teams))
+    release = await control.database.read(lambda tx: service.named(tx, release_id, caller.teams))
     headers = {"ETag": f'"{release.sha256}"', "Accept-Ranges": "bytes", "X-Content-Type-Options": "nosniff"}
     wanted = RANGE.fullmatch(range) if range else None
     begin = int(wanted.group(1)) if wanted else 0
@@ -93,15 +93,15 @@ async def download_release(
     headers["Content-Length"] = str(release.size - begin)
     if wanted:
         headers["Content-Range"] = f"bytes {begin}-{release.size - 1}/{release.size}"
-    body = _from(control, who, release, begin)
+    body = _from(control, caller, release, begin)
     return StreamingResponse(body, 206 if wanted else 200, headers, media_type="application/x-tar")
 
 
 @router.get("/{release_id}/signature", responses=MISSING)
-async def get_release_signatures(release_id: str, who: AsAnyone, control: Control) -> ScriptSignatures:
+async def get_release_signatures(release_id: str, caller: AsAnyone, control: Control) -> ScriptSignatures:
     """List the signatures of the release: the control plane's own one, then all."""
     own = control.signer.key_id
-    return await control.database.read(lambda tx: service.signed_by(tx, release_id, who.teams, own))
+    return await control.database.read(lambda tx: service.signed_by(tx, release_id, caller.teams, own))
 
 
 @router.post(
@@ -125,7 +125,7 @@ async def sign_release(
 async def _receive(request: Request, file: BinaryIO) -> tuple[str, int]:
     checksum, size = hashlib.sha256(), 0
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(UPLOAD_TIMEOUT):
             async for chunk in request.stream():
                 size += len(chunk)
                 if size > ARCHIVE_CAP:
@@ -137,7 +137,7 @@ async def _receive(request: Request, file: BinaryIO) -> tuple[str, int]:
     except ClientDisconnect:
         raise BadRequest("The upload was interrupted; send it again.") from None
     except TimeoutError:
-        raise Unavailable(f"The upload took longer than {PATIENCE} seconds.") from None
+        raise Unavailable(f"The upload took longer than {UPLOAD_TIMEOUT} seconds.") from None
     except OSError as error:
         raise Unavailable(f"The archive cannot be stored: {error.strerror}.") from error
     return checksum.hexdigest(), size
@@ -154,13 +154,13 @@ def _pieces(file: BinaryIO) -> Iterator[bytes]:
         yield piece
 
 
-async def _from(control: State, who: Principal, release: store.Release, begin: int) -> AsyncIterator[bytes]:
+async def _from(control: State, caller: Principal, release: store.Release, begin: int) -> AsyncIterator[bytes]:
     position, skip = divmod(begin, store.PIECE)
     for number in range(position, -(-release.size // store.PIECE)):
-        piece = await control.database.read(_reader(release.id, number, who))
+        piece = await control.database.read(_reader(release.id, number, caller))
         yield piece[skip:]
         skip = 0
 
 
-def _reader(release_id: str, number: int, who: Principal) -> Any:
-    return lambda tx: store.piece(tx, release_id, number, who.teams)
+def _reader(release_id: str, number: int, caller: Principal) -> Any:
+    return lambda tx: store.piece(tx, release_id, number, caller.teams)

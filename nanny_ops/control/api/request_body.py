@@ -16,7 +16,7 @@ T = TypeVar("T")
 #: Maximum bytes of one report.
 CAP = 1024 * 1024
 #: Seconds within which a body must arrive, so that a slow client cannot hold a connection for days.
-PATIENCE = 60.0
+READ_TIMEOUT = 60.0
 
 
 class Record(Generic[T]):
@@ -64,21 +64,21 @@ class Record(Generic[T]):
         return {"requestBody": {"required": True, "content": content}}
 
 
-async def read(receive: Receive, announced: str | bytes | None, cap: int = CAP, patience: float = PATIENCE) -> bytes:
-    """Return a request's body, given its Content-Length if it has one, within ``patience`` seconds.
+async def read(receive: Receive, announced: str | bytes | None, cap: int = CAP, timeout: float = READ_TIMEOUT) -> bytes:
+    """Return a request's body, given its Content-Length if it has one, within ``timeout`` seconds.
 
     Raises TooLarge beyond ``cap`` bytes, without reading further, BodyLate, and BadRequest if the client disconnects.
     """
     if announced is not None and int(announced) > cap:
         raise TooLarge(f"A report may have {cap} bytes.", limit=cap)
     try:
-        async with asyncio.timeout(patience):
-            return await _whole(receive, cap)
+        async with asyncio.timeout(timeout):
+            return await _read_all(receive, cap)
     except TimeoutError:
-        raise BodyLate(f"The body did not arrive within {patience:g} seconds.") from None
+        raise BodyLate(f"The body did not arrive within {timeout:g} seconds.") from None
 
 
-async def _whole(receive: Receive, cap: int) -> bytes:
+async def _read_all(receive: Receive, cap: int) -> bytes:
     message = await receive()
     body: bytes = message.get("body", b"")
     while message.get("more_body", False):

@@ -27,7 +27,7 @@ METADATA_CAP = 8 * 1024 * 1024
 #: Bytes of the headers of one part.
 PART_HEADERS_CAP = 8 * 1024
 #: Seconds that one upload may take.
-PATIENCE = 600
+UPLOAD_TIMEOUT = 600
 METADATA = TypeAdapter(ResultMetadata)
 #: Parts of a form that are outputs, and those that are read into memory with their cap in bytes.
 FILES: Mapping[str, Stream] = {stream: stream for stream in STREAMS}
@@ -84,8 +84,8 @@ async def keep(
     listed: bool = True,
 ) -> service.Ingested:
     """Move a received result into place and end its operation; ``listed`` as in the service."""
-    outputs, essence = outputs_of(control), service.essence(operation, metadata)
-    receipt = await asyncio.to_thread(incoming.keep, essence)
+    outputs, identity = outputs_of(control), service.identity_fields(operation, metadata)
+    receipt = await asyncio.to_thread(incoming.keep, identity)
     sizes = await asyncio.to_thread(_sizes, outputs, operation.id, receipt)
     taken = await control.database.write(
         lambda tx: service.ingest(
@@ -112,7 +112,7 @@ async def receive(request: Request, form: "Form", cap: int) -> None:
         raise TooLarge(f"The results are larger than {cap} bytes.", limit=cap)
     size = 0
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(UPLOAD_TIMEOUT):
             async for chunk in request.stream():
                 size += len(chunk)
                 if size > cap:
@@ -121,7 +121,7 @@ async def receive(request: Request, form: "Form", cap: int) -> None:
     except ClientDisconnect:
         raise BadRequest("The upload was cut before its end.") from None
     except TimeoutError:
-        raise Unavailable(f"The upload took longer than {PATIENCE} seconds.") from None
+        raise Unavailable(f"The upload took longer than {UPLOAD_TIMEOUT} seconds.") from None
     form.check_end()
 
 

@@ -31,7 +31,7 @@ STREAM: dict[int | str, dict[str, Any]] = {
     }
 }
 #: Events read at once, open streams of one person, and seconds in which a reader must take what it is sent.
-PAGE, PER_PERSON, PATIENCE = 100, 100, 60.0
+PAGE, PER_PERSON, SEND_TIMEOUT = 100, 100, 60.0
 
 
 async def _position(
@@ -58,9 +58,9 @@ def comment(error: NannyError) -> bytes:
     return f": {error.operator_code} {' '.join(error.message.split())}\n\n".encode()
 
 
-def check_room(control: State, who: Person) -> None:
+def check_room(control: State, person: Person) -> None:
     """Raise RateLimited if a person has too many open streams."""
-    if control.streams.owned(who.id) >= PER_PERSON:
+    if control.streams.owned(person.id) >= PER_PERSON:
         raise RateLimited(f"You have {PER_PERSON} open streams; close one.", retry_after=60)
 
 
@@ -80,12 +80,12 @@ class RunStream(Response):
 
     media_type = "text/event-stream"
 
-    def __init__(self, request: Request, who: Person, feed: Feed, position: int) -> None:
+    def __init__(self, request: Request, person: Person, feed: Feed, position: int) -> None:
         """Continue after ``position``."""
         super().__init__(b"", headers=HEADERS)
         del self.headers["content-length"]
         self._request, self._control = request, state_of(request)
-        self._owner, self._feed, self._position = who.id, feed, position
+        self._owner, self._feed, self._position = person.id, feed, position
 
     async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
         """Send until either side ends the stream; the run does not depend on it."""
@@ -111,11 +111,11 @@ class RunStream(Response):
     async def _follow(self, stream: Stream, send: Send) -> None:
         while True:
             stream.ready.clear()
-            who = await reader(self._request)
+            person = await reader(self._request)
             if stream.closed:
                 raise Unavailable("The control plane has closed the stream; reconnect to continue.")
             found, self._position, has_ended = await self._control.database.read(self._read)
-            data = b"".join(self._feed.encode(event) for event in found if event.teams.issubset(who.teams))
+            data = b"".join(self._feed.encode(event) for event in found if event.teams.issubset(person.teams))
             heartbeat = PING if stream.waiting else b""
             stream.waiting.clear()
             await _put(send, data or heartbeat)
@@ -139,5 +139,5 @@ class RunStream(Response):
 
 async def _put(send: Send, data: bytes) -> None:
     if data:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(SEND_TIMEOUT):
             await send(body_of(data))

@@ -97,9 +97,9 @@ async def create_schedule(
     if dry:
         response.status_code = 200
         return replace(shown, id="")
-    made = await _write(control, lambda tx, now: service.create(tx, person, request, now, checked))
-    response.headers["Location"] = f"/api/schedules/{made.id}"
-    return made
+    created = await _write(control, lambda tx, now: service.create(tx, person, request, now, checked))
+    response.headers["Location"] = f"/api/schedules/{created.id}"
+    return created
 
 
 @router.get("")
@@ -211,7 +211,7 @@ async def _check(
 ) -> tuple[ScheduleRequest, Schedule, int]:
     """Check a definition beside the writer; return it with defaults, as it would be shown, and the team's revision."""
     settings = control.settings
-    policy = patch_option.settled(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    policy = patch_option.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
     request = replace(body, policy=policy)
 
     def check(tx: Tx) -> tuple[ScheduleRequest, Schedule, int]:

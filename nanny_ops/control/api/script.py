@@ -41,17 +41,17 @@ class AddedScript(ScriptVersion):
 
 
 @router.get("/patches/{script_id}/script", response_class=Response, responses={**FLAT, **BYTES})
-async def download_script(script_id: str, who: AsAnyone, control: Control) -> Response:
+async def download_script(script_id: str, caller: AsAnyone, control: Control) -> Response:
     """Download a script, byte for byte as it is stored."""
-    script = await control.database.write(lambda tx: service.fetched(tx, script_id, who, control.clock()))
+    script = await control.database.write(lambda tx: service.get_for_download(tx, script_id, caller, control.clock()))
     headers = {"X-Content-Type-Options": "nosniff", "ETag": f'"{script.sha256}"'}
     return Response(script.content, media_type="text/x-shellscript", headers=headers)
 
 
 @router.get("/patches/{script_id}/sha256", responses={**FLAT, **MISSING})
-async def get_script_digest(script_id: str, who: AsAnyone, control: Control) -> ScriptDigest:
+async def get_script_digest(script_id: str, caller: AsAnyone, control: Control) -> ScriptDigest:
     """Show the SHA-256 of the script in lower-case hex."""
-    script = await control.database.read(lambda tx: service.named(tx, script_id, who.teams))
+    script = await control.database.read(lambda tx: service.named(tx, script_id, caller.teams))
     return ScriptDigest(sha256=script.sha256)
 
 

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.api.limit import admit
-from nanny_ops.control.api.state import Control, Peer, called_by, state_of
+from nanny_ops.control.api.state import Control, Peer, set_caller, state_of
 from nanny_ops.control.api.user import set_session_cookie
 from nanny_ops.control.services import identity as identities
 from nanny_ops.control.services import session as sessions
@@ -56,7 +56,7 @@ class DeveloperLogin(BaseModel):
 
 async def _count_attempt(request: Request, control: Control, peer: Peer) -> None:
     admit(request.scope, control.limits.hit(LOGIN, "login-address", peer))
-    called_by(request, None)
+    set_caller(request, None)
 
 
 async def _only_in_development(request: Request, control: Control) -> None:

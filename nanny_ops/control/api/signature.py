@@ -43,10 +43,10 @@ class NewSigningKey(SigningKeyUpload):
 
 
 @router.get("/patches/{script_id}/signature", responses=MISSING)
-async def get_script_signatures(script_id: str, who: AsAnyone, control: Control) -> ScriptSignatures:
+async def get_script_signatures(script_id: str, caller: AsAnyone, control: Control) -> ScriptSignatures:
     """List the signatures of the script: the control plane's own one, then all."""
     own = control.signer.key_id
-    return await control.database.read(lambda tx: service.of_script(tx, script_id, who.teams, own))
+    return await control.database.read(lambda tx: service.of_script(tx, script_id, caller.teams, own))
 
 
 @router.post(

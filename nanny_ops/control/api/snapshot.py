@@ -8,7 +8,7 @@ from fastapi import APIRouter, Query
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import snapshot as service
-from nanny_ops.control.store.snapshot import LIVING, Filter
+from nanny_ops.control.store.snapshot import EXISTING_STATES, Filter
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
@@ -19,7 +19,7 @@ MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such snapsh
 
 @router.get("")
 async def list_snapshots(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     paging: Paging,
     guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
@@ -45,17 +45,17 @@ async def list_snapshots(
         cluster=cluster,
         operation_id=operation_id,
         kind=kind or "",
-        states=(state,) if state else () if past else LIVING,
+        states=(state,) if state else () if past else EXISTING_STATES,
         before=before,
         id_prefix=id_prefix,
     )
     found, total = await control.database.read(
-        lambda tx: service.page(tx, who, wanted, paging.limit, paging.offset, now)
+        lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, now)
     )
     return paging.of(found, total)
 
 
 @router.get("/{snapshot_id}", responses=MISSING)
-async def get_snapshot(snapshot_id: str, who: AsPerson, control: Control) -> SnapshotRow:
+async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
     """Show a snapshot or backup: the order that made it, whether it exists, and the age of this information."""
-    return await control.database.read(lambda tx: service.show(tx, who, snapshot_id, control.clock()))
+    return await control.database.read(lambda tx: service.show(tx, person, snapshot_id, control.clock()))

@@ -33,9 +33,9 @@ class Item(NamedTuple):
     owner_id: str = ""
     teams: Collection[str] = ()
 
-    def texts_for(self, who: Person) -> Sequence[str]:
+    def texts_for(self, person: Person) -> Sequence[str]:
         """Return the frames, or none if the person has left one of the teams."""
-        return self.texts if all(team in who.roles for team in self.teams) else ()
+        return self.texts if all(team in person.roles for team in self.teams) else ()
 
 
 def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, bool]:
@@ -44,8 +44,8 @@ def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, b
     found = runs.events_after(tx, seq, BATCH, owner_id)
     more = len(found) == BATCH
     upto = found[-1].seq if more else last
-    mine = [event for event in found if event.seq <= upto]
-    items = [Item(event.seq, frames.of_event(event), event.owner_id, event.teams) for event in mine]
+    own = [event for event in found if event.seq <= upto]
+    items = [Item(event.seq, frames.of_event(event), event.owner_id, event.teams) for event in own]
     items += [
         Item(
             number, [frames.encode("generation:progress", at / 1e6, seq=number, payload=data)], data["user_id"], [team]
@@ -58,9 +58,9 @@ def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, b
 
 async def identify(control: State, token: str, team: str = "") -> Person:
     """Return who holds a token now, within ``team`` if one is named. Raises Unauthorized, Forbidden, Unavailable."""
-    who = only_person((await control.sessions.resolve(token, control.clock()))[0])
-    who.allow("read")
-    return who.within(who.granted_team("viewer", "read", team)) if team else who
+    person = only_person((await control.sessions.resolve(token, control.clock()))[0])
+    person.allow("read")
+    return person.within(person.granted_team("viewer", "read", team)) if team else person
 
 
 @dataclass(eq=False, slots=True)
@@ -153,7 +153,7 @@ class Connection:
         except OSError:  # the client has gone, or close() has ended the wait for messages
             self.close(Close.GOING_AWAY, "")
         except NannyError as error:
-            self.close(*frames.closing_for(error))
+            self.close(*frames.close_reason(error))
         except Exception as error:  # the handler for HTTP requests does not see it
             log.error("unexpected error", path="/ws", exc_info=error)
             self.totals["total_errors"] += 1
@@ -172,29 +172,29 @@ class Connection:
     async def _write(self) -> None:
         try:
             while self._outbox or self._replay:
-                who = await identify(self.control, self.token, self.team_id)
+                person = await identify(self.control, self.token, self.team_id)
                 if self._replay is not None:
-                    await self._write_replay(who, *self._replay)
+                    await self._write_replay(person, *self._replay)
                 while self._outbox and self._replay is None:
                     item = self._outbox.pop(0)
                     if not 0 < item.seq <= self.position:
                         self.position = max(self.position, item.seq)
-                        await self._write_item(who, item)
+                        await self._write_item(person, item)
         finally:
             self._writer = None
 
-    async def _write_replay(self, who: Person, after: int, upto: int) -> None:
+    async def _write_replay(self, person: Person, after: int, upto: int) -> None:
         wanted = self._replay
-        items, reached, more = await self.control.database.read(lambda tx: read_items(tx, after, who.id))
+        items, reached, more = await self.control.database.read(lambda tx: read_items(tx, after, person.id))
         for item in items:
             if item.seq <= upto:
-                await self._write_item(who, item)
+                await self._write_item(person, item)
         if self._replay is not wanted:  # the client has asked for another one meanwhile
             return
         self._replay = (reached, upto) if more and reached < upto else None
         if self._replay is None:
             await self.put(frames.encode("resumed", self.control.clock().timestamp(), payload={"last_seq": upto}))
 
-    async def _write_item(self, who: Person, item: Item) -> None:
-        for text in item.texts_for(who):
+    async def _write_item(self, person: Person, item: Item) -> None:
+        for text in item.texts_for(person):
             await self.put(text)

@@ -10,7 +10,7 @@ from nanny_ops.errors import Forbidden, NannyError, TokenExpired, TokenMissing, 
 
 SUPERVISOR = "Supervisor"
 #: The ASGI extension of ``nanny-ops serve`` that writes frames without a task.
-SEND_AT_ONCE = "nanny.send_at_once"
+SEND_NOW = "nanny.send_at_once"
 #: Types of frames by the type of their event; other events are not sent.
 TYPES = {
     "run.started": "agent_started",
@@ -76,7 +76,7 @@ def of_error(error: NannyError, at: float) -> str:
     return _error(found, at, sub_agent_name=SUPERVISOR)
 
 
-def closing_for(error: NannyError) -> tuple[Close, str]:
+def close_reason(error: NannyError) -> tuple[Close, str]:
     """Return close code and reason for a failed check of a connection's token."""
     if isinstance(error, TokenExpired):
         return Close.TOKEN_EXPIRED, f"{error.operator_code}: {error.message}"

@@ -9,20 +9,20 @@ from functools import partial
 import structlog
 
 from nanny_ops.control.api.socket_connection import TOO_SLOW, Connection, Item, identify, read_items
-from nanny_ops.control.api.socket_frame import Close, closing_for
+from nanny_ops.control.api.socket_frame import Close, close_reason
 from nanny_ops.control.api.state import State
-from nanny_ops.control.api.streams import LOOK_EVERY
+from nanny_ops.control.api.streams import POLL_INTERVAL
 from nanny_ops.control.store import event as events
 from nanny_ops.errors import Forbidden, Internal, NannyError, Unauthorized, Unavailable
 
 log = structlog.get_logger()
 #: Sweeps between two pings, and until a client that sends or reads nothing is closed.
-PING_EVERY, PATIENCE = 30, 60
+PING_INTERVAL, IDLE_TIMEOUT = 30, 60
 #: Seconds to collect further events, for each connection of the user with the most: a round of writes takes about as
 #: long whatever it carries, and delays the commits of the run.
 COLLECT = 0.00001
 #: Characters that are written to a connection at once; more go through its queue, which waits for a slow client.
-AT_ONCE = 256 * 1024
+BATCH_BYTES = 256 * 1024
 
 
 class Hub:
@@ -49,20 +49,20 @@ class Hub:
             self._tasks = [asyncio.create_task(self._follow(seq)), asyncio.create_task(self._sweep_forever())]
             for task in self._tasks:
                 task.add_done_callback(self._on_end)
-        mine, limit = self.by_user.setdefault(connection.user_id, []), self._control.settings.max_websockets_per_user
-        mine.append(connection)
+        own, limit = self.by_user.setdefault(connection.user_id, []), self._control.settings.max_websockets_per_user
+        own.append(connection)
         self.totals["total_connections"] += 1
         self._control.counts.sockets.inc()
-        for old in [one for one in mine if one.closing is None][:-limit]:
+        for old in [other for other in own if other.closing is None][:-limit]:
             old.close(Close.POLICY_VIOLATION, f"A newer one has exceeded the connection limit of {limit} per user.")
 
     def leave(self, connection: Connection) -> None:
         """Drop a connection, if it has joined."""
-        mine = self.by_user.get(connection.user_id, [])
-        if connection in mine:
-            mine.remove(connection)
+        own = self.by_user.get(connection.user_id, [])
+        if connection in own:
+            own.remove(connection)
             self._control.counts.sockets.dec()
-        if not mine:
+        if not own:
             self.by_user.pop(connection.user_id, None)
         if not self.by_user:
             self._stop()
@@ -82,7 +82,7 @@ class Hub:
             self._tasks.pop().cancel()
 
     def _all(self) -> list[Connection]:
-        return [connection for mine in self.by_user.values() for connection in mine]
+        return [connection for own in self.by_user.values() for connection in own]
 
     def _on_end(self, task: "asyncio.Task[None]") -> None:
         """Close all connections if a task has failed: they would stay open and miss events."""
@@ -104,7 +104,7 @@ class Hub:
                     for owner_id in {item.owner_id for item in items} & self.by_user.keys():
                         await self._deliver(owner_id, [item for item in items if item.owner_id == owner_id])
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(0 if more else LOOK_EVERY):
+                    async with asyncio.timeout(0 if more else POLL_INTERVAL):
                         await woken.wait()
                 await asyncio.sleep(COLLECT * max(map(len, self.by_user.values()), default=0))
         finally:
@@ -121,11 +121,11 @@ class Hub:
     async def _texts(self, token: str, team_id: str, items: Sequence[Item]) -> tuple[str, ...] | None:
         """Return the frames that a token may get; None leaves large ones, and a refusal, to the connection."""
         try:
-            who = await identify(self._control, token, team_id)
+            person = await identify(self._control, token, team_id)
         except NannyError:
             return None
-        texts = tuple(text for item in items for text in item.texts_for(who))
-        return texts if sum(map(len, texts)) <= AT_ONCE else None
+        texts = tuple(text for item in items for text in item.texts_for(person))
+        return texts if sum(map(len, texts)) <= BATCH_BYTES else None
 
     async def _sweep_forever(self) -> None:
         while True:
@@ -137,16 +137,16 @@ class Hub:
             await identify(self._control, token)
         except (Unauthorized, Forbidden) as error:
             for connection in connections:
-                connection.close(*closing_for(error))
+                connection.close(*close_reason(error))
 
 
 def _beat(connection: Connection) -> None:
     connection.age += 1
     connection.silence += 1
     connection.stall += connection.is_sending
-    if connection.stall > PATIENCE:
+    if connection.stall > IDLE_TIMEOUT:
         connection.close(Close.GOING_AWAY, TOO_SLOW)
-    elif connection.silence > PATIENCE:
-        connection.close(Close.GOING_AWAY, f"No message for {PATIENCE} seconds; answer each ping with pong.")
-    elif connection.age % PING_EVERY == 0:
+    elif connection.silence > IDLE_TIMEOUT:
+        connection.close(Close.GOING_AWAY, f"No message for {IDLE_TIMEOUT} seconds; answer each ping with pong.")
+    elif connection.age % PING_INTERVAL == 0:
         connection.reply("ping")

@@ -129,7 +129,7 @@ class Inbox:
     _waiting: list[tuple[int, int, Any]] = field(default_factory=list)
     _worker: "asyncio.Task[None] | None" = None
 
-    def take(self, text: str) -> None:
+    def dispatch(self, text: str) -> None:
         """Answer, queue or refuse a message."""
         try:
             kind, payload = parse(text)
@@ -177,35 +177,35 @@ class Inbox:
 
     async def _work(self) -> None:
         while self._waiting:
-            who = await identify(self.connection.control, self.connection.token, self.connection.team_id)
+            person = await identify(self.connection.control, self.connection.token, self.connection.team_id)
             try:
-                await self._handle(who, heapq.heappop(self._waiting)[2])
+                await self._handle(person, heapq.heappop(self._waiting)[2])
             except BadRequest as error:
                 self.connection.refuse(MessageInvalid(error.message, **error.details))
             except NannyError as error:
                 self.connection.refuse(error)
         self._worker = None
 
-    async def _handle(self, who: Person, message: Any) -> None:
+    async def _handle(self, person: Person, message: Any) -> None:
         control = self.connection.control
         match message:
             case StopAgent():
-                await turn.cancel(control, who, message.run_id)
+                await turn.cancel(control, person, message.run_id)
             case ApproveAction():
-                await turn.decide(control, who, message.run_id, message)
+                await turn.decide(control, person, message.run_id, message)
             case History():
-                await self._send_history(who, await self._choose_thread(who, message.thread_id), message.limit)
+                await self._send_history(person, await self._choose_thread(person, message.thread_id), message.limit)
             case _:
-                self._thread_id = (await turn.send(control, who, await self._to_question(who, message))).thread_id
+                self._thread_id = (await turn.send(control, person, await self._to_question(person, message))).thread_id
 
-    async def _to_question(self, who: Person, message: StartAgent | UserMessage) -> Question:
+    async def _to_question(self, person: Person, message: StartAgent | UserMessage) -> Question:
         key = message.idempotency_key
         if isinstance(message, StartAgent):
             text, context = message.request.query, message.request.user_request or ""
             return Question(
                 text=text, context=context, thread_id=message.thread_id or "", text_field="query", idempotency_key=key
             )
-        thread_id = await self._choose_thread(who, message.thread_id)
+        thread_id = await self._choose_thread(person, message.thread_id)
         return Question(
             text=message.text,
             references=message.references or [],
@@ -214,20 +214,23 @@ class Inbox:
             idempotency_key=key,
         )
 
-    async def _choose_thread(self, who: Person, named: str | None) -> str:
+    async def _choose_thread(self, person: Person, named: str | None) -> str:
         """Return the named thread, else this connection's last if it is active, else the newest, else none."""
         if named:
             return named
         read = self.connection.control.database.read
         with suppress(NotFound, Forbidden):  # deleted, or about a team that the person has left
-            if self._thread_id and (await read(lambda tx: threads.get(tx, who, self._thread_id))).archived_at is None:
+            if (
+                self._thread_id
+                and (await read(lambda tx: threads.get(tx, person, self._thread_id))).archived_at is None
+            ):
                 return self._thread_id
-        newest = await read(lambda tx: threads.newest(tx, who))
+        newest = await read(lambda tx: threads.newest(tx, person))
         return newest.id if newest else ""
 
-    async def _send_history(self, who: Person, thread_id: str, limit: int) -> None:
+    async def _send_history(self, person: Person, thread_id: str, limit: int) -> None:
         database = self.connection.control.database
-        found = await database.read(lambda tx: threads.history(tx, who, thread_id, limit)) if thread_id else []
+        found = await database.read(lambda tx: threads.history(tx, person, thread_id, limit)) if thread_id else []
         self._thread_id = thread_id
         history = {"thread_id": thread_id or None, "messages": to_builtins(found)}
         # Some clients read "event" and the top level, others "type" and "payload".

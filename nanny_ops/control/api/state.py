@@ -122,9 +122,9 @@ def peer_of(request: Request) -> str:
     return request.client.host if request.client else "unknown"
 
 
-def called_by(request: Request, who: Principal | None) -> None:
+def set_caller(request: Request, caller: Principal | None) -> None:
     """Attribute this request's writes to its caller in the audit log."""
-    CALLER.set(audit.caller(who, peer_of(request), getattr(request.state, "request_id", "")))
+    CALLER.set(audit.caller(caller, peer_of(request), getattr(request.state, "request_id", "")))
 
 
 async def session(request: Request) -> tuple[Principal, Claims]:
@@ -149,7 +149,7 @@ async def _identify(request: Request, method: str) -> tuple[Principal, Claims]:
     state = state_of(request)
     principal, claims = await state.sessions.resolve(await token_of(request), state.clock())
     request.state.principal = principal
-    called_by(request, principal)
+    set_caller(request, principal)
     if isinstance(principal, Person):
         principal.allow_method(method)
         if named := request.headers.get(TEAM_HEADER):
@@ -183,25 +183,25 @@ async def reader(request: Request) -> Person:
     return only_person((await _identify(request, "GET"))[0])
 
 
-def only_person(who: Principal) -> Person:
+def only_person(caller: Principal) -> Person:
     """Return the principal if it is a user. Raises Forbidden for an agent."""
-    if not isinstance(who, Person):
+    if not isinstance(caller, Person):
         raise Forbidden("This needs a person's token; the given token belongs to an agent.")
-    return who
+    return caller
 
 
 async def host_agent(request: Request) -> HostAgent:
     """Return the calling agent. Raises Forbidden for a user."""
-    who = await principal(request)
-    if not isinstance(who, HostAgent):
+    caller = await principal(request)
+    if not isinstance(caller, HostAgent):
         raise Forbidden("This needs an agent's token; the given token belongs to a user.")
-    return who
+    return caller
 
 
-async def is_still_authorized(request: Request, who: Person) -> bool:
+async def is_still_authorized(request: Request, caller: Person) -> bool:
     """Return whether the token of a long-running request is still valid and gives the same user the same rights."""
     try:
-        return await reader(request) == who
+        return await reader(request) == caller
     except NannyError:
         return False
 

@@ -34,7 +34,7 @@ UNBOUND_LIFETIME = 60
 #: Seconds after which a user's stream is closed (the lifetime of a token), so that the client authenticates again.
 SHARED_LIFETIME = 3600
 #: Seconds after which the log is polled without a wake-up, since a notification may have been lost.
-LOOK_EVERY = 5.0
+POLL_INTERVAL = 5.0
 HEADERS = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
 
 
@@ -92,7 +92,7 @@ class Streams:
         self._database = database
         self._bus = bus
         self.replays = GroupedRead(database, realtime.missed)
-        self.look_every = LOOK_EVERY
+        self.poll_interval = POLL_INTERVAL
         self._by_client: dict[str, Stream] = {}
         self._by_subject: dict[str, set[Stream]] = {}
         self._more = asyncio.Event()
@@ -179,10 +179,10 @@ class Streams:
 
     def go_live(self, stream: Stream, replay: list[tuple[int, bytes]], upto: int) -> None:
         """Send missed events, then buffered ones after ``upto``, then new ones as they arrive."""
-        meanwhile = [(seq, data) for seq, data in stream.waiting if seq > upto]
+        buffered = [(seq, data) for seq, data in stream.waiting if seq > upto]
         stream.waiting.clear()
         stream.waiting.extend(replay)
-        stream.waiting.extend(meanwhile)
+        stream.waiting.extend(buffered)
         stream.live = True
         stream.ready.set()
 
@@ -213,7 +213,7 @@ class Streams:
     async def _follow(self) -> None:
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self.look_every):
+                async with asyncio.timeout(self.poll_interval):
                     await self._more.wait()
             self._more.clear()
             try:

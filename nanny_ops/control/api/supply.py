@@ -5,7 +5,7 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Body, Response
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
-from nanny_ops.control.api.envelope import Envelope, Slice, slicing
+from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import supply as service
 from nanny_ops.control.store import supply as store
@@ -24,7 +24,7 @@ REFUSED: dict[int | str, dict[str, Any]] = {
 
 @router.get("")
 async def list_supply_options(
-    person: AsUser, control: Control, page: Annotated[Slice, slicing(service.MAX_OPTIONS, service.MAX_OPTIONS)]
+    person: AsUser, control: Control, page: Annotated[Slice, slice_dependency(service.MAX_OPTIONS, service.MAX_OPTIONS)]
 ) -> list[SupplyOption] | Envelope[SupplyOption]:
     """List the options, oldest first."""
     found = await control.database.read(lambda tx: store.of_teams(tx, person.teams))

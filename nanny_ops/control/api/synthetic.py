@@ -15,28 +15,32 @@ CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "A limit is re
 
 
 @router.post("/generate", responses=CONFLICT, dependencies=[INVALID_IS_400])
-async def generate_synthetic_data(body: SyntheticRequest, who: AsUser, control: Control) -> SyntheticStarted:
+async def generate_synthetic_data(body: SyntheticRequest, person: AsUser, control: Control) -> SyntheticStarted:
     """Start a job that writes telemetry as JSON lines. Needs the role operator."""
     if body.corpus_id:
-        await corpus_builtin.refresh(control.database, who.teams, control.clock())
-    return await control.database.write(lambda tx: service.start(tx, who, body, control.clock()))
+        await corpus_builtin.refresh(control.database, person.teams, control.clock())
+    return await control.database.write(lambda tx: service.start(tx, person, body, control.clock()))
 
 
 @router.get("/status/{job_id}")
-async def get_synthetic_job(job_id: str, who: AsUser, control: Control) -> SyntheticStatus:
+async def get_synthetic_job(job_id: str, person: AsUser, control: Control) -> SyntheticStatus:
     """Show the progress of your job, and once it has completed its file and the injected faults."""
-    return await control.database.read(lambda tx: service.to_status(generation.own(tx, who, job_id, service.KIND.name)))
+    return await control.database.read(
+        lambda tx: service.to_status(generation.get_own(tx, person, job_id, service.KIND.name))
+    )
 
 
 @router.post("/cancel/{job_id}", responses=CONFLICT)
-async def cancel_synthetic_job(job_id: str, who: AsUser, control: Control) -> SyntheticStatus:
+async def cancel_synthetic_job(job_id: str, person: AsUser, control: Control) -> SyntheticStatus:
     """Cancel your job."""
-    return service.to_status(await control.database.write(lambda tx: service.cancel(tx, who, job_id, control.clock())))
+    return service.to_status(
+        await control.database.write(lambda tx: service.cancel(tx, person, job_id, control.clock()))
+    )
 
 
 @router.get("/preview")
 async def preview_synthetic_data(
-    who: AsUser,
+    person: AsUser,
     control: Control,
     workload_type: Annotated[str, Query(min_length=1, max_length=64)],
     sample_size: Annotated[int, Query(ge=1, le=100)] = 10,
@@ -45,5 +49,7 @@ async def preview_synthetic_data(
     """Show samples from the same generator, without storing them."""
     now = control.clock()
     if corpus_id:
-        await corpus_builtin.refresh(control.database, who.teams, now)
-    return await control.database.read(lambda tx: service.preview(tx, who, workload_type, sample_size, corpus_id, now))
+        await corpus_builtin.refresh(control.database, person.teams, now)
+    return await control.database.read(
+        lambda tx: service.preview(tx, person, workload_type, sample_size, corpus_id, now)
+    )

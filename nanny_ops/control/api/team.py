@@ -35,8 +35,8 @@ ALLOWED: dict[int | str, dict[str, Any]] = {
     403: {"description": "Needs an admin of the installation, signed in with a password"}
 }
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such team among yours"}}
-MADE: dict[int | str, dict[str, Any]] = {**ALLOWED, 409: {"description": "A team with this name exists"}}
-KEPT: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {**ALLOWED, 409: {"description": "A team with this name exists"}}
+DELETE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **ALLOWED,
     **MISSING,
     409: {"description": "The team is not empty; 'content' in the details counts what it contains"},
@@ -95,20 +95,20 @@ async def list_teams(
     )
 
 
-@router.post("/teams", status_code=201, responses=MADE)
+@router.post("/teams", status_code=201, responses=CREATE_RESPONSES)
 async def create_team(
     body: Annotated[TeamName, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, response: Response
 ) -> TeamDetail:
     """Create a team. Needs an admin of the installation, signed in with a password."""
 
     def step(tx: Tx) -> tuple[TeamDetail, list[str]]:
-        made = service.add(tx, person, body, control.clock())
-        return service.detail(tx, person, made, control.clock()), store.concerned(tx, made.id)
+        created = service.add(tx, person, body, control.clock())
+        return service.detail(tx, person, created, control.clock()), store.viewer_ids(tx, created.id)
 
-    made, people = await control.database.write(step)
+    created, people = await control.database.write(step)
     _teams_changed(control, people)
-    response.headers["Location"] = f"/api/teams/{made.id}"
-    return made
+    response.headers["Location"] = f"/api/teams/{created.id}"
+    return created
 
 
 @router.get("/teams/{team_id}", responses=MISSING)
@@ -119,7 +119,7 @@ async def get_team(team_id: str, person: AsPerson, control: Control) -> TeamDeta
     )
 
 
-@router.patch("/teams/{team_id}", responses={**MISSING, **MADE})
+@router.patch("/teams/{team_id}", responses={**MISSING, **CREATE_RESPONSES})
 async def rename_team(
     team_id: str, body: Annotated[TeamName, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> TeamDetail:
@@ -134,7 +134,7 @@ async def rename_team(
     return renamed
 
 
-@router.delete("/teams/{team_id}", responses=KEPT)
+@router.delete("/teams/{team_id}", responses=DELETE_RESPONSES)
 async def delete_team(
     team_id: str,
     person: AsPerson,
@@ -146,7 +146,7 @@ async def delete_team(
     """Delete an empty team; its entries in the audit log are kept."""
 
     def step(tx: Tx) -> tuple[Team, list[str]]:
-        people = store.concerned(tx, service.visible(tx, person, team_id).id)
+        people = store.viewer_ids(tx, service.visible(tx, person, team_id).id)
         gone = service.remove(tx, person, team_id, outputs_of(control), control.clock(), purge=purge)
         return service.to_response(person, gone), people
 
@@ -212,8 +212,8 @@ async def move_agent(
     """Move an agent to another team, with all data about its machine and guests; idempotent."""
 
     def step(tx: Tx) -> AgentsMoved:
-        went = service.move(tx, person, agent_id, body, control.clock())
-        return AgentsMoved(team_id=person.team_named(body.team_id), agent_ids=went)
+        result = service.move(tx, person, agent_id, body, control.clock())
+        return AgentsMoved(team_id=person.team_named(body.team_id), agent_ids=result)
 
     moved = await control.database.write(step)
     for moved_id in moved.agent_ids:

@@ -27,7 +27,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such token among those that you may see"},
 }
-MADE: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it, or it needs a user who signed in with a password"},
     404: {"description": "No such agent"},
     409: {"description": "The agent is revoked"},
@@ -49,13 +49,13 @@ class NewToken(TokenRequest):
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
 
-@router.post("/enrollment-tokens", status_code=201, responses=MADE)
+@router.post("/enrollment-tokens", status_code=201, responses=CREATE_RESPONSES)
 async def create_enrollment_token(
     body: Annotated[NewEnrollmentToken, Body(openapi_examples=FLEET_EXAMPLES)], person: AsPerson, control: Control
 ) -> TokenIssued:
     """Create a token for unattended enrolment; its secret is shown only once. Needs operator."""
-    made = await control.database.write(lambda tx: service.add_enrollment(tx, person, body, control.clock()))
-    return service.issued(made, control.clock())
+    created = await control.database.write(lambda tx: service.add_enrollment(tx, person, body, control.clock()))
+    return service.issued(created, control.clock())
 
 
 @router.get("/enrollment-tokens")
@@ -72,13 +72,13 @@ async def revoke_enrollment_token(token_id: str, person: AsPerson, control: Cont
     return await _revoke(person, control, token_id, FLEET)
 
 
-@router.post("/tokens", status_code=201, responses=MADE)
+@router.post("/tokens", status_code=201, responses=CREATE_RESPONSES)
 async def create_token(
     body: Annotated[NewToken, Body(openapi_examples=OWN_EXAMPLES)], person: AsPerson, control: Control
 ) -> TokenIssued:
     """Create a token for your automation or for an agent; its secret is shown only once."""
-    made = await control.database.write(lambda tx: service.add(tx, person, body, control.clock()))
-    return service.issued(made, control.clock())
+    created = await control.database.write(lambda tx: service.add(tx, person, body, control.clock()))
+    return service.issued(created, control.clock())
 
 
 @router.get("/tokens")

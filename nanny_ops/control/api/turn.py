@@ -17,7 +17,7 @@ from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.run import AgentAnswer, Decision, DecisionAnswer
 
 
-async def send(control: State, who: Person, question: Question) -> Run:
+async def send(control: State, person: Person, question: Question) -> Run:
     """Store a question and return its run. Raises ValidationFailed, NotFound, Forbidden, Conflict, RecordExists."""
     service.check(question, control.settings)
     found = []
@@ -25,20 +25,22 @@ async def send(control: State, who: Person, question: Question) -> Run:
         from nanny_ops.control.assistant import reference
 
         found = await control.database.read(
-            lambda tx: reference.resolve(tx, who, control.settings, question.text, question.references, control.clock())
+            lambda tx: reference.resolve(
+                tx, person, control.settings, question.text, question.references, control.clock()
+            )
         )
     return await control.database.write(
-        lambda tx: service.place(tx, who, question, found, control.settings, control.clock())
+        lambda tx: service.place(tx, person, question, found, control.settings, control.clock())
     )
 
 
-async def wait(control: State, who: Person, run: Run) -> AgentAnswer:
+async def wait(control: State, person: Person, run: Run) -> AgentAnswer:
     """Return a run's answer. Raises RunFailed, Conflict, and RunTimeout or Unavailable while the run continues."""
     seconds, ids = control.settings.answer_timeout_seconds, {"run_id": run.key, "thread_id": run.thread_id}
     remedy = f"The run continues; poll /api/agent/{run.key}/status."
-    read = partial(runs.get, person=who, run_id=run.key)
-    stream = control.streams.open("", who.id, None)
-    control.streams.follow(stream, who.id, run.id)
+    read = partial(runs.get, person=person, run_id=run.key)
+    stream = control.streams.open("", person.id, None)
+    control.streams.follow(stream, person.id, run.id)
     try:
         async with asyncio.timeout(seconds):
             while (run := await control.database.read(read)).status in OPEN:
@@ -53,24 +55,24 @@ async def wait(control: State, who: Person, run: Run) -> AgentAnswer:
     return runs.to_answer(run, control.clock())
 
 
-async def cancel(control: State, who: Person, run_id: str) -> None:
+async def cancel(control: State, person: Person, run_id: str) -> None:
     """Cancel a run, or deny what it has proposed. Idempotent. Raises NotFound, Conflict."""
-    if ended := await control.database.write(lambda tx: runs.cancel(tx, who, run_id, control.clock())):
+    if ended := await control.database.write(lambda tx: runs.cancel(tx, person, run_id, control.clock())):
         operations.count_end(control.counts, ended)
 
 
-async def decide(control: State, who: Person, run_id: str, decision: Decision) -> DecisionAnswer:
+async def decide(control: State, person: Person, run_id: str, decision: Decision) -> DecisionAnswer:
     """Approve or deny actions of a run. Raises NotFound, Forbidden, Conflict, ValidationFailed."""
     from nanny_ops.control.assistant import supervisor
     from nanny_ops.control.assistant.run_state import Context
 
     def write(tx: Tx) -> DecisionAnswer:
-        run = runs.get(tx, who, run_id)
+        run = runs.get(tx, person, run_id)
         if decision.decision == "approve":
-            who.teams_for("operator", "patch")
+            person.teams_for("operator", "patch")
         context = Context(
-            database=control.database, settings=control.settings, clock=control.clock, person=who, run_id=run.id
+            database=control.database, settings=control.settings, clock=control.clock, person=person, run_id=run.id
         )
-        return run_action.decide(tx, run, decision, partial(supervisor.carry_out, tx, context), control.clock())
+        return run_action.decide(tx, run, decision, partial(supervisor.execute_action, tx, context), control.clock())
 
     return await control.database.write(write)

@@ -14,7 +14,7 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it, or another agent's update"},
     404: {"description": "No such update, agent or release"},
 }
-PLACED: dict[int | str, dict[str, Any]] = {
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **MISSING,
     200: {"description": "The update that the same Idempotency-Key created before", "model": Update},
     409: {"description": "An update is open, the agent cannot update itself, or the key was used for another request"},
@@ -23,7 +23,7 @@ PLACED: dict[int | str, dict[str, Any]] = {
 add_routes(
     router,
     "update",
-    create=Route("Order an agent to install and run a release; needs the role operator.", PLACED, EXAMPLES),
+    create=Route("Order an agent to install and run a release; needs the role operator.", CREATE_RESPONSES, EXAMPLES),
     list=Route("List updates, newest first; all filters must match."),
     get=Route("Show an update.", MISSING),
     cancel=Route(

@@ -14,7 +14,7 @@ router = APIRouter(prefix="/api/upkeep", tags=["upkeep"])
 
 @router.get("")
 async def list_upkeep(
-    who: AsPerson,
+    person: AsPerson,
     control: Control,
     paging: Paging,
     state: Annotated[UpkeepState | None, Query(description="Only those of this state.")] = None,
@@ -27,8 +27,8 @@ async def list_upkeep(
     restart: Annotated[bool | None, Query(description="Only those that must, or need not, be restarted.")] = None,
 ) -> Listed[UpkeepRow]:
     """List pending updates of hosts and guests, most first; what was never checked is unknown."""
-    wanted = service.Wanted(state=state or "", support=support or "", security=security, restart=restart)
+    wanted = service.TargetFilter(state=state or "", support=support or "", security=security, restart=restart)
     found, total = await control.database.read(
-        lambda tx: service.page(tx, who, wanted, paging.limit, paging.offset, control.clock())
+        lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
     )
     return paging.of(found, total)

@@ -14,10 +14,10 @@ from nanny_ops.control.api.state import (
     AsSession,
     Control,
     Peer,
-    called_by,
     peer_of,
     reader,
     session,
+    set_caller,
     state_of,
     token_of,
 )
@@ -112,12 +112,12 @@ async def get_current_user(request: Request, person: AsPerson, control: Control)
 @router.post("/auth/logout", response_model=Accepted)
 async def logout(request: Request, current: AsSession, control: Control) -> dict[str, Any]:
     """Revoke the token of this request."""
-    who, claims = current
-    if who.token_id:
-        await control.database.write(lambda tx: tokens.sign_out(tx, who.token_id, control.clock()))
+    person, claims = current
+    if person.token_id:
+        await control.database.write(lambda tx: tokens.sign_out(tx, person.token_id, control.clock()))
     else:
         await control.database.write(lambda tx: service.sign_out(tx, claims, control.clock()))
-    control.sessions.forget(who.id)
+    control.sessions.forget(person.id)
     if browser.session_token(request) == await token_of(request):
         browser.set_cookie(request, browser.host_cookie(request), "", 0)
     return {"message": "Successfully logged out", "success": True}
@@ -126,9 +126,9 @@ async def logout(request: Request, current: AsSession, control: Control) -> dict
 @router.post("/auth/ticket")
 async def create_ticket(request: Request, control: Control) -> Ticket:
     """Create a ticket that opens one chat stream or WebSocket as ``?ticket=``, so that no token is in a URL."""
-    who = await reader(request)
-    count_request(request, who.id)
-    ticket = tickets.issue(control.sessions.keyring, who.id, await token_of(request), control.clock())
+    person = await reader(request)
+    count_request(request, person.id)
+    ticket = tickets.issue(control.sessions.keyring, person.id, await token_of(request), control.clock())
     return Ticket(ticket=ticket, expires_in=tickets.LIFETIME)
 
 
@@ -161,5 +161,5 @@ def _session(control: Control, user: users.User, began: datetime) -> dict[str, A
 async def _authenticate(request: Request, control: Control, peer: str, email: str, password: str) -> users.User:
     admit(request.scope, control.limits.hit(LOGIN, "login-address", peer))
     admit(request.scope, control.limits.hit(LOGIN, "login-account", email.lower()))
-    called_by(request, None)
+    set_caller(request, None)
     return await service.authenticate(control.database, email, password, control.clock())

@@ -44,9 +44,9 @@ from nanny_ops.protocol.watch import CLOSED, END, JobSteps, WatchClosed
 router = APIRouter(tags=["watch"])
 #: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
 #: two reads, for a batch and for a single order.
-READ_EVERY, APART_BATCH, APART = 2.0, 1.0, 0.25
+POLL_INTERVAL, MIN_BATCH_INTERVAL, MIN_INTERVAL = 2.0, 1.0, 0.25
 #: Seconds in which a reader must accept what is sent.
-PATIENCE = 60.0
+SEND_TIMEOUT = 60.0
 #: Positions of earlier releases are long texts; they mean the beginning.
 LastId = Annotated[str | None, Header(max_length=8 * 1024)]
 ANSWERS: dict[int | str, dict[str, Any]] = {
@@ -62,16 +62,16 @@ class Follower:
     """The caller of a stream, and the position to resume from."""
 
     request: Request
-    who: Person
+    person: Person
     control: State
     peer: str
     last_event_id: str | None
 
 
 async def _follower(
-    request: Request, who: AsPerson, control: Control, peer: Peer, last_event_id: LastId = None
+    request: Request, person: AsPerson, control: Control, peer: Peer, last_event_id: LastId = None
 ) -> Follower:
-    return Follower(request, who, control, peer, last_event_id)
+    return Follower(request, person, control, peer, last_event_id)
 
 
 AsFollower = Annotated[Follower, Depends(_follower)]
@@ -137,18 +137,18 @@ async def report_steps(operation_id: str, body: JobSteps, agent: AsAgent, contro
 
 async def follow(follower: Follower, noun: Noun, key: str) -> Response:
     """Return the event stream of one order, batch or run. Raises NotFound, RateLimited."""
-    control, who = follower.control, follower.who
+    control, person = follower.control, follower.person
     position = position_of(follower.last_event_id) or 0
     position = 0 if position > PAST_END else position  # no event has such a number
     found, is_noted = await control.database.read(
         lambda tx: (
-            service.read(tx, who, noun, key, PAST_END, control.clock()),
-            audit.is_fresh(tx, who, "log.read", key, control.clock()),
+            service.read(tx, person, noun, key, PAST_END, control.clock()),
+            audit.is_fresh(tx, person, "log.read", key, control.clock()),
         )
     )
     if position >= PAST_END:
         return Response(status_code=204)
-    if control.streams.owned(who.id) >= PER_PERSON:
+    if control.streams.owned(person.id) >= PER_PERSON:
         add_quota_headers(follower.request.scope, Quota(PER_PERSON, 0, control.clock().timestamp() + SHARED_LIFETIME))
         raise RateLimited("You have too many open streams; close one.", retry_after=60)
     if found.readable and not is_noted and noun in ("patch", "batch"):
@@ -177,8 +177,8 @@ class WatchResponse(Response):
     async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
         """Send until everything has ended, or the reader has disconnected or lost its rights."""
         streams = self._control.streams
-        stream = streams.open(self._follower.peer, self._follower.who.id, None)
-        streams.follow(stream, self._follower.who.id, self._key)
+        stream = streams.open(self._follower.peer, self._follower.person.id, None)
+        streams.follow(stream, self._follower.person.id, self._key)
         gone = asyncio.ensure_future(disconnect(receive))
         gone.add_done_callback(lambda _task: stream.close())
         try:
@@ -210,8 +210,8 @@ class WatchResponse(Response):
 
     async def _send_new(self, stream: Stream, send: Send) -> bool:
         """Send new events; return whether more may come."""
-        who = await person(self._follower.request)
-        async with contextlib.aclosing(self._reader.read(who)) as messages:
+        caller = await person(self._follower.request)
+        async with contextlib.aclosing(self._reader.read(caller)) as messages:
             async for message in messages:
                 await self._put(send, b"id: %d\n" % message.position + _frame(message.name, message.record))
                 if stream.closed or message.name == END:
@@ -220,10 +220,10 @@ class WatchResponse(Response):
 
     async def _pause(self, stream: Stream, send: Send, began: float) -> None:
         """Wait for new events; send heartbeats meanwhile."""
-        apart = APART_BATCH if self._noun == "batch" else APART
-        await asyncio.sleep(max(0.0, began + apart - self._tick()))
+        interval = MIN_BATCH_INTERVAL if self._noun == "batch" else MIN_INTERVAL
+        await asyncio.sleep(max(0.0, began + interval - self._tick()))
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(max(0.0, began + READ_EVERY - self._tick())):
+            async with asyncio.timeout(max(0.0, began + POLL_INTERVAL - self._tick())):
                 await stream.ready.wait()
         stream.waiting.clear()  # heartbeats are sent to all streams at once, so one may come at any time
         if self._tick() - self._sent >= HEARTBEAT and not stream.closed:
@@ -231,7 +231,7 @@ class WatchResponse(Response):
 
     async def _put(self, send: Send, data: bytes) -> None:
         """Send with backpressure. Raises TimeoutError if the reader is stalled."""
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(SEND_TIMEOUT):
             await send(body_of(data))
         self._sent = self._tick()
 

@@ -50,9 +50,9 @@ class SocketStats(BaseModel):
 
 
 @router.get("/api/ws/stats")
-async def get_websocket_stats(request: Request, who: AsUser) -> SocketStats:
+async def get_websocket_stats(request: Request, person: AsUser) -> SocketStats:
     """Count this process's WebSockets and their messages; for admins of the installation."""
-    if not who.is_admin:
+    if not person.is_admin:
         raise Forbidden("Only an admin of the installation may see this.")
     hub = hub_of(request.scope)
     by_user = {user_id: len(connections) for user_id, connections in hub.by_user.items()}
@@ -82,7 +82,7 @@ async def serve_directly(control: State, scope: Scope, receive: Receive, send: S
     headers = [(b"x-api-version", API_VERSION.encode())]
     await send({"type": "websocket.accept", "subprotocol": _subprotocol(scope) or None, "headers": headers})
     connection = Connection(control, send, "", "", hub.totals)
-    connection.send_at_once = scope.get("extensions", {}).get(frames.SEND_AT_ONCE, {}).get("send")
+    connection.send_at_once = scope.get("extensions", {}).get(frames.SEND_NOW, {}).get("send")
     inbox = Inbox(connection)
     try:
         await connection.guard(_open(hub, inbox, HTTPConnection(scope)))
@@ -105,15 +105,15 @@ async def _open(hub: Hub, inbox: Inbox, request: HTTPConnection) -> None:
     connection, control, name = inbox.connection, inbox.connection.control, hub.next_id()
     _check_handshake(control, request)
     connection.token = await _read_token(control, request)
-    who = await identify(control, connection.token, request.headers.get(TEAM_HEADER, ""))
+    person = await identify(control, connection.token, request.headers.get(TEAM_HEADER, ""))
     last_seq = request.query_params.get("last_seq", "")
     if last_seq and not (last_seq.isdecimal() and len(last_seq) < 19):
         connection.close(Close.INVALID_MESSAGE, "WS_MESSAGE_INVALID: last_seq must be the seq of a frame.")
         return
-    CALLER.set(audit.caller(who, request.client.host if request.client else "unknown", name))
-    connection.user_id, connection.team_id = who.id, who.chosen
+    CALLER.set(audit.caller(person, request.client.host if request.client else "unknown", name))
+    connection.user_id, connection.team_id = person.id, person.chosen
     await hub.join(connection)
-    position, live = await control.database.read(lambda tx: (events.last_order_seq(tx), runs.live(tx, who)))
+    position, live = await control.database.read(lambda tx: (events.last_order_seq(tx), runs.live(tx, person)))
     connection.position = inbox.opened_at = position
     now = control.clock().timestamp()
     await connection.put(frames.encode("connection_established", now, connection_id=name, last_seq=position))
@@ -136,7 +136,7 @@ async def _listen(inbox: Inbox, receive: Receive) -> None:
                 if message.get("text") is None:
                     connection.close(Close.UNSUPPORTED_DATA, "Send JSON in text frames, not binary frames.")
                 else:
-                    inbox.take(message["text"])
+                    inbox.dispatch(message["text"])
                 connection.release()
     finally:
         connection.deadline = None

@@ -56,11 +56,11 @@ Definition = Annotated[WindowDefinition, Body(openapi_examples=EXAMPLES)]
 async def create_window(body: Definition, person: AsPerson, control: Control, response: Response) -> Window:
     """Create a window; needs the role operator."""
     new = await _read(control, person, body)
-    made = await control.database.write(
+    created = await control.database.write(
         lambda tx: service.create(tx, person, new.window, control.clock(), new.calendars)
     )
-    response.headers["Location"] = f"/api/windows/{made.id}"
-    return await get_window(made.id, person, control)
+    response.headers["Location"] = f"/api/windows/{created.id}"
+    return await get_window(created.id, person, control)
 
 
 @router.post("/preview", responses=REFUSED)

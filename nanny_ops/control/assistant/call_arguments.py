@@ -18,8 +18,8 @@ from nanny_ops.protocol.assistant import ToolCall
 SELECTION = frozenset(Filter.model_fields) - {"limit"}
 NAMES = SELECTION - {"kind", "status", "exclude"}
 PATCHING = ("patch_estimate", "patch_targets")
-ABOUT_UPDATES = ("pending_updates", "security_updates", "package_search", *PATCHING)
-CHANGING = ("patch_targets", "reboot_targets", "scan_targets")
+UPDATE_TOOLS = ("pending_updates", "security_updates", "package_search", *PATCHING)
+MUTATING_TOOLS = ("patch_targets", "reboot_targets", "scan_targets")
 #: Rows of a ranking.
 TOP = 5
 
@@ -36,7 +36,7 @@ def to_call(view: FleetView, tool: str, clause: Clause, given: Mapping[str, Any]
         found.pop("status", None)  # as in "if pve1 goes down"
     if "system" in found.get("columns", ()) and not search("{by_status}", text):
         found.pop("status", None)  # as in "what OS are they running"
-    if tool in CHANGING:
+    if tool in MUTATING_TOOLS:
         _check_time(tool, text, found)
     if tool == "guest_metrics" and not found.get("targets"):
         found.setdefault("kind", "host" if search(r"cluster|fleet|swap\w*", text) else "guest")
@@ -63,7 +63,7 @@ def explain_unknown(view: FleetView, tool: str, clause: Clause) -> None:
         clause.unknown.clear()
     for word in list(clause.unknown):
         text = f" {clause.text} ".replace(f" {word} ", " WORD ").strip()
-        if tool in ABOUT_UPDATES and search("{as_software}", text):
+        if tool in UPDATE_TOOLS and search("{as_software}", text):
             clause.add("packages", word)
             clause.unknown.remove(word)
         elif re.fullmatch(r"[a-z][\w.-]*\d", word) or search("{as_machine}", text):

@@ -41,7 +41,7 @@ _EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|
 #: What negates the name that follows it, as in "not tagged prod".
 _NOT = r"(?:not(?: running| run| tagged with|(?: (?:on|in|the|tagged|tag|node|pool|cluster))*)|without(?: the)? tag)"
 _GUEST_NOUNS = frozenset({"guest", "vm", "ct", "container", "lxc", "vmid"})
-_NAMING = _GUEST_NOUNS | {
+_NAME_MARKERS = _GUEST_NOUNS | {
     "node",
     "host",
     "named",
@@ -106,13 +106,13 @@ class Reader:
         for joint, typed in zip(pieces[::2], pieces[1::2], strict=True):
             # In the list of a command, a guest that is called "backup" is no question about backups.
             is_listed = found and search("{commands}", found[-1].text) and typed.strip() in self._view.names
-            piece = f" named {typed}" if is_listed and intent.is_word(typed.strip()) else typed
+            piece = f" named {typed}" if is_listed and intent.is_known_word(typed.strip()) else typed
             clause = self._read(piece, joint)
             if not clause.text:
                 continue
             if found and found[-1].intent and found[-1].intent.reply in {"help", "thanks"}:
                 del found[-1], sources[-1]
-            if found and _belong_together(found[-1], clause):
+            if found and _can_merge(found[-1], clause):
                 sources[-1] += joint + piece
                 found[-1] = self._read(sources[-1], found[-1].joint)
             else:
@@ -162,9 +162,13 @@ class Reader:
         if (
             named := self._label(before, word, after) or self._target(before, word, after) or self._other(word)
         ) is None:
-            if intent.is_word(word) or re.fullmatch(rf"[\d.]+({UNIT})?|n\+1", word) or start_time.PARTS.fullmatch(word):
+            if (
+                intent.is_known_word(word)
+                or re.fullmatch(rf"[\d.]+({UNIT})?|n\+1", word)
+                or start_time.PARTS.fullmatch(word)
+            ):
                 return word
-            spelled = intent.corrected(word)
+            spelled = intent.correct_spelling(word)
             clause.unknown += [word] if spelled == word else []
             return spelled
         argument, value, placeholder = named
@@ -200,7 +204,7 @@ class Reader:
         if ("storage" in {before, after} or (before, after) == ("is", "on")) and word in self._labels["storages"]:
             return "storages", word, "STORAGE"
         for argument in filter(None, (_LABELS.get(before), _LABELS.get(after))):
-            if word in self._labels[argument] or (before in {"tag", "tagged"} and not intent.is_word(word)):
+            if word in self._labels[argument] or (before in {"tag", "tagged"} and not intent.is_known_word(word)):
                 return argument, word, "GROUP"
         if word in self._labels["tags"] and search("guests|vms|containers|servers|machines", after):
             return "tags", word, "GROUP"
@@ -213,10 +217,10 @@ class Reader:
         if word.isdecimal():
             is_amount = re.fullmatch(UNIT, after) or before in {"top", "than", "over", "above", "first", "at"}
             is_name = not is_amount and (
-                word in names or (len(word) > 2 and before in _NAMING | {"of", "and", "about"})
+                word in names or (len(word) > 2 and before in _NAME_MARKERS | {"of", "and", "about"})
             )
         else:
-            is_name = (word in names and (not intent.is_word(word) or before in _NAMING)) or bool(
+            is_name = (word in names and (not intent.is_known_word(word) or before in _NAME_MARKERS)) or bool(
                 re.fullmatch(r"\*?[\w.-]+\*", word)
             )
         if not is_name:
@@ -238,7 +242,7 @@ class Reader:
             return "os", word, "GROUP" if word != "windows" else word
         if word in FAMILIES:
             return "packages", word, word if word == "kernel" else "PACKAGE"
-        if intent.is_word(word) or word.isdecimal() or "*" in word:
+        if intent.is_known_word(word) or word.isdecimal() or "*" in word:
             return None
         for argument, known in self._labels.items():
             if name := next(
@@ -264,7 +268,7 @@ class Reader:
         return {item.name.lower(): item.name for item in found}
 
 
-def _belong_together(first: Clause, second: Clause) -> bool:
+def _can_merge(first: Clause, second: Clause) -> bool:
     tool = first.intent.tools[0] if first.intent and first.intent.tools else ""
     if tool in {"start_investigation", "tell_investigation", "runbook_search"}:  # the rest describes the problem
         return True

@@ -14,7 +14,7 @@ from typing import Any
 from nanny_ops.control.services import series, upkeep, usage, usage_summary
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.data_source import Sources, reading_of, sources_of
-from nanny_ops.control.services.fleet import MOST
+from nanny_ops.control.services.fleet import MAX_ROWS
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.services.usage_summary import DaySummary
@@ -94,7 +94,7 @@ class FleetView:
     @cached_property
     def agents(self) -> dict[str, Agent]:
         """Return the agents that are not revoked, by id."""
-        found, _ = agents.page(self.tx, self.person.teams, MOST, 0)
+        found, _ = agents.page(self.tx, self.person.teams, MAX_ROWS, 0)
         return {agent.id: agent for agent in found if agent.status != "revoked"}
 
     @cached_property
@@ -115,14 +115,14 @@ class FleetView:
     @cached_property
     def clusters(self) -> list[tuple[proxmox.Cluster, bool]]:
         """Return each cluster, and whether an agent reports it now."""
-        found, _ = proxmox.cluster_page(self.tx, self.person.teams, MOST, 0)
+        found, _ = proxmox.cluster_page(self.tx, self.person.teams, MAX_ROWS, 0)
         mute = sources_of(self.tx, found, self.now, with_facts=False).mute
         return [(cluster, cluster.id not in mute) for cluster in found]
 
     @cached_property
     def storages(self) -> list[Target]:
         """Return each storage as each node sees it."""
-        found, _ = storage.page(self.tx, self.person.teams, MOST, 0, storage.StorageFilter())
+        found, _ = storage.page(self.tx, self.person.teams, MAX_ROWS, 0, storage.StorageFilter())
         mute = sources_of(self.tx, found, self.now, with_facts=False).mute
         return [_storage(row, known=row.id not in mute) for row in found]
 
@@ -161,8 +161,8 @@ class FleetView:
 
     def metrics(self, agent_ids: Iterable[str]) -> dict[str, dict[str, Any]]:
         """Return the newest metrics of those agents that are not silent."""
-        heard = [key for key in agent_ids if not is_silent(self.agents[key], self.now)]
-        found = [row for some in chunks(heard) for row in store.last_metrics(self.tx, some).items()]
+        responsive = [key for key in agent_ids if not is_silent(self.agents[key], self.now)]
+        found = [row for chunk in chunks(responsive) for row in store.last_metrics(self.tx, chunk).items()]
         return {key: json.loads(zlib.decompress(body)) for key, body in found}
 
     def history(self, targets: Sequence[Target], days: int) -> dict[Target, dict[int, DaySummary]]:
@@ -181,7 +181,7 @@ class FleetView:
 
     @cached_property
     def _guest_rows(self) -> list[proxmox.Guest]:
-        return proxmox.guest_page(self.tx, self.person.teams, MOST, 0, proxmox.GuestFilter())[0]
+        return proxmox.guest_page(self.tx, self.person.teams, MAX_ROWS, 0, proxmox.GuestFilter())[0]
 
     @cached_property
     def _by_order(self) -> dict[tuple[str, str], Target]:
@@ -203,7 +203,7 @@ class FleetView:
         return targets, names
 
     def _load(self) -> list[Target]:
-        nodes, _ = proxmox.node_page(self.tx, self.person.teams, MOST, 0, gone=False)
+        nodes, _ = proxmox.node_page(self.tx, self.person.teams, MAX_ROWS, 0, gone=False)
         sources = sources_of(self.tx, [*nodes, *self._guest_rows], self.now, with_facts=False)
         # Agents that report object by object are known only by their host's name.
         on_node = {(row.cluster_pk or row.id, row.hostname.partition(".")[0]): row for row in self.agents.values()}

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from nanny_ops.control.assistant.call_arguments import (
-    ABOUT_UPDATES,
-    CHANGING,
+    MUTATING_TOOLS,
     NAMES,
     PATCHING,
     SELECTION,
+    UPDATE_TOOLS,
     pick,
     to_call,
 )
@@ -89,7 +89,7 @@ class FollowUp:
         if not last.tool or not (refers or (self.calls and not (NAMES | {"kind"}) & clause.arguments.keys())):
             return {}
         found: dict[str, Any] = {}
-        if tool in PATCHING and last.tool in ABOUT_UPDATES and not search("fully|everything|all updates", text):
+        if tool in PATCHING and last.tool in UPDATE_TOOLS and not search("fully|everything|all updates", text):
             found = pick(last.arguments, {"packages", "security_only", "when", "window", "reboot"})
             found |= {"security_only": True} if last.tool == "security_updates" else {}
         if "targets" in clause.arguments and not search("on HOST", text):
@@ -121,7 +121,7 @@ class FollowUp:
             clause.arguments["nodes"] = [self.view.find(name)[0].node for name in clause.arguments.pop("targets")]
         is_one = len(named) == 1 and named[0].lower() in self.view.names and not search(_PLURAL, text)
         # Patching selects by pending updates itself, and must know the targets whose updates are unknown.
-        is_same = tool in (*PATCHING, "scan_targets") and last.tool in ABOUT_UPDATES and named != [PREVIOUS]
+        is_same = tool in (*PATCHING, "scan_targets") and last.tool in UPDATE_TOOLS and named != [PREVIOUS]
         if is_one or (is_same and not ordinal and not last.arguments.get("invert")):
             return pick(last.arguments, SELECTION)
         if self.calls:
@@ -131,7 +131,7 @@ class FollowUp:
             subjects = subjects[_ORDINALS[ordinal[1]] :][:1]
         elif last.tool in {"guest_metrics", "cost_estimator"} and not search(_PLURAL, text):
             subjects = subjects[:1]
-        if not subjects and (tool in CHANGING or search(_PLURAL, text)):
+        if not subjects and (tool in MUTATING_TOOLS or search(_PLURAL, text)):
             raise ValidationFailed("The last answer named no host or guest. Which one do you mean?")
         return {"targets": subjects} if subjects else {}
 

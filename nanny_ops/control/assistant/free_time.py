@@ -9,7 +9,7 @@ from nanny_ops.control.services import occurrence, schedule_conflict, selection
 from nanny_ops.control.store import schedule as schedules
 
 
-class Taken(NamedTuple):
+class BusySlot(NamedTuple):
     """An occurrence of a schedule, and one target that it shares with a plan."""
 
     start: datetime
@@ -18,19 +18,19 @@ class Taken(NamedTuple):
     target: str
 
 
-def first_taken(view: FleetView, targets: Collection[Target], start: datetime, end: datetime) -> Taken | None:
+def first_conflict(view: FleetView, targets: Collection[Target], start: datetime, end: datetime) -> BusySlot | None:
     """Return the earliest occurrence that overlaps a period, of a schedule that has one of the targets."""
     found = []
     names = {(target.order_target, target.node, target.name) for target in targets}
     for team_id in {target.team_id for target in targets}:
         spans = [
             (schedule, span)
-            for schedule in schedules.having(view.tx, team_id=team_id)
+            for schedule in schedules.filter_by(view.tx, team_id=team_id)
             if (span := next(occurrence.load(view.tx, schedule.window_id).upcoming(start), None)) and span.start < end
         ]
-        fleet = selection.everything(view.tx, team_id) if spans else []
-        mine = schedule_conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
+        fleet = selection.all_candidates(view.tx, team_id) if spans else []
+        own = schedule_conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
         for schedule, span in spans:
-            if shared := next(mine.of(schedule.request), None):
-                found.append(Taken(span.start, span.end, schedule.name, shared.name))
+            if shared := next(own.of(schedule.request), None):
+                found.append(BusySlot(span.start, span.end, schedule.name, shared.name))
     return min(found, default=None)

@@ -47,7 +47,7 @@ OUTLINES = {
     "postmortem": {"Recent events": "recent_events", "Recent patches": "patch_history", "State now": "fleet_health"},
 }
 #: Characters up to which a document is quoted whole; of a longer one only the matching passage.
-WHOLE = 8000
+MAX_UNSPLIT = 8000
 _INVESTIGATION = re.compile(r"\binv-[0-9a-f-]{36}")
 
 
@@ -94,7 +94,7 @@ class _Document:
         elif kind == "runbook":
             parts += self._quotes("") or ["No document matches the topic; add your own to the corpus 'runbooks'."]
         elif kind == "documentation":
-            parts += self._about_topic(scope)
+            parts += self._topic_sections(scope)
         parts += [self._section(heading, tool, {}, scope) for heading, tool in OUTLINES[kind].items()]
         return "\n\n".join(parts) + "\n"
 
@@ -102,9 +102,9 @@ class _Document:
         names = self.request.parameters.scope.replace(",", " ").split()
         return [] if names in (["all"], ["fleet"]) else [target for name in names for target in self.view.find(name)]
 
-    def _about_topic(self, scope: list[Target]) -> list[str]:
+    def _topic_sections(self, scope: list[Target]) -> list[str]:
         """Return a section for each read-only tool that the topic would call as a question."""
-        calls = triage.understand(self.view, RunState(question=self.request.topic)).tool_recommendations
+        calls = triage.plan_calls(self.view, RunState(question=self.request.topic)).tool_recommendations
         return [
             self._section(call.tool.replace("_", " ").capitalize(), call.tool, call.arguments, scope)
             for call in calls
@@ -140,7 +140,7 @@ class _Document:
         for hit in corpus.search(view.tx, view.person.teams, self.request.topic, name=name, limit=limit):
             document = corpus.document(view.tx, view.person, hit.corpus_id, hit.document_id)
             text = document.content
-            text = text.removeprefix(f"# {hit.title}\n").strip() if len(text) <= WHOLE else hit.text
+            text = text.removeprefix(f"# {hit.title}\n").strip() if len(text) <= MAX_UNSPLIT else hit.text
             text = f"# {hit.title}\n\n{text}"
             if document.operation_id:  # it quotes machines, while other documents are Markdown by intent
                 text = reporting.escape(text)

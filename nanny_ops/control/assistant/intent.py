@@ -13,7 +13,7 @@ from msgspec import convert
 #: A name or word; dots, colons and the like count only inside it.
 WORD = re.compile(r"[\w*]+(?:[-.:/+][\w*]+|-\*)*")
 NEGATION = r"no|not|without|never|lack\w*|missing"
-_ENDING = re.compile(r"(?:s|es|d|ed|ing|ly|er|est)$")
+_SUFFIX = re.compile(r"(?:s|es|d|ed|ing|ly|er|est)$")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,7 +38,7 @@ _PATTERNS = " ".join([*_TABLE["terms"].values(), *_TABLE["flags"], *(text for it
 _KEYWORDS = set(re.findall(r"(?<![\\a-z])[a-z]{2,}", _PATTERNS + " " + _PATTERNS.replace("s?", "")))
 _STEMS = tuple(re.findall(r"(?<![\\a-z])([a-z]{4,})(?:\\w|\[)", _PATTERNS))
 _COMMON = set(files(__package__).joinpath("words.txt").read_text().split())
-_SPELLED: list[str] = sorted(
+_SPELLING_WORDS: list[str] = sorted(
     _KEYWORDS - set(_STEMS) | {"updates", "patches", "security", "backups", "reboot", "quorum", "which", "vulnerable"}
 )
 
@@ -85,21 +85,21 @@ def arguments(intent: Intent | None, text: str) -> dict[str, Any]:
 
 
 @lru_cache(4096)
-def is_word(word: str) -> bool:
+def is_known_word(word: str) -> bool:
     """Return whether a lower-case word belongs to the vocabulary of questions."""
     if "-" in word or "/" in word:
-        return word == "i/o" or all(is_word(part) for part in re.split("[-/]", word))
-    stem = _ENDING.sub("", word)
+        return word == "i/o" or all(is_known_word(part) for part in re.split("[-/]", word))
+    stem = _SUFFIX.sub("", word)
     listed = any(form in _COMMON or form in _KEYWORDS for form in (word, stem, f"{stem}e"))
     return listed or (word.isalpha() and (word.startswith(_STEMS) or match(word) is not None))
 
 
 @lru_cache(1024)
-def corrected(word: str) -> str:
+def correct_spelling(word: str) -> str:
     """Return the keyword of which a word is a misspelling, or the word."""
     if len(word) < 4 or not word.isalpha():
         return word
-    for keyword in difflib.get_close_matches(word, _SPELLED, 3, 0.8):
+    for keyword in difflib.get_close_matches(word, _SPELLING_WORDS, 3, 0.8):
         is_alike = len(keyword) > 4 and keyword[0] == word[0] and abs(len(keyword) - len(word)) <= 1
         if sorted(keyword) == sorted(word) or (
             is_alike and difflib.SequenceMatcher(None, keyword, word).ratio() > 0.85

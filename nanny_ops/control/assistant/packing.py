@@ -60,15 +60,15 @@ class Layout:
         """Yield layouts with one node less each, emptying the least used ones, while all guests fit."""
         layout = self
         for node in sorted(self.capacity, key=lambda node: self.capacity[node] - self.free[node])[:-1]:
-            fewer, stranded = layout.without([node], apart=True)
+            reduced, stranded = layout.without([node], apart=True)
             if not stranded:
-                layout = fewer
+                layout = reduced
                 yield layout
 
-    def balancings(self, most: int) -> Iterator[Self]:
+    def balancings(self, limit: int) -> Iterator[Self]:
         """Yield layouts with one move more each, from the fullest node to the emptiest, while their gap narrows."""
         layout = self
-        for _ in range(most):
+        for _ in range(limit):
             source, sink = max(layout.capacity, key=layout._load), min(layout.capacity, key=layout._load)
             gap, per_gib = (
                 layout._load(source) - layout._load(sink),
@@ -107,10 +107,13 @@ class Layout:
             self.moves[guest] = node
 
     def _copy(self) -> Self:
-        twin = copy(self)
-        twin.capacity, twin.free, twin.moves = dict(self.capacity), dict(self.free), dict(self.moves)
-        twin.guests, twin._members = {node: list(guests) for node, guests in self.guests.items()}, self._members.copy()
-        return twin
+        clone = copy(self)
+        clone.capacity, clone.free, clone.moves = dict(self.capacity), dict(self.free), dict(self.moves)
+        clone.guests, clone._members = (
+            {node: list(guests) for node, guests in self.guests.items()},
+            self._members.copy(),
+        )
+        return clone
 
 
 def pareto_front(points: Sequence[tuple[float, ...]]) -> list[int]:

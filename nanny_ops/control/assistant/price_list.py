@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
 from nanny_ops.control.services.capacity import DISK, VOLUME
-from nanny_ops.control.services.supply import gibibytes, normalised
+from nanny_ops.control.services.supply import gibibytes, parse_specifications
 from nanny_ops.control.store import supply as store
 from nanny_ops.control.store.supply import Option
 
@@ -54,7 +54,7 @@ class PriceList:
         for option in sorted(self.options, key=hourly_rate):
             if option.pricing["currency"] == self.currency:
                 self._by_type[option.team_id, option.type][option.name] = option
-                if {"cpu_cores", "memory"} <= (sizes := normalised(option)).keys():
+                if {"cpu_cores", "memory"} <= (sizes := parse_specifications(option)).keys():
                     shape = Shape(hourly_rate(option), sizes["cpu_cores"], sizes["memory"], option.id, option.name)
                     self._shapes[option.team_id, option.type].append(shape)
         storages = view.storages if any(option.type == "storage" for option in self.options) else []
@@ -102,7 +102,7 @@ class PriceList:
         option = self._option(node.team_id, "node", node.name)
         if option is None:
             return None
-        sizes, rate = normalised(option), hourly_rate(option)
+        sizes, rate = parse_specifications(option), hourly_rate(option)
         cores, weight = sizes.get("cpu_cores", node.cores), sizes.get("cpu_weight", 0.5)
         memory = sizes.get("memory", node.memory) - sizes.get("reserved_memory", 0)
         return (rate * weight / cores, rate * (1 - weight) / memory) if cores > 0 and memory > 0 else None

@@ -31,13 +31,13 @@ _MENTION = re.compile(r"(?<![\w@./-])@(\w(?:[\w:./-]{0,200}\w)?)")
 
 
 def resolve(
-    tx: Tx, who: Person, settings: Settings, text: str, names: Sequence[str], now: datetime
+    tx: Tx, person: Person, settings: Settings, text: str, names: Sequence[str], now: datetime
 ) -> list[dict[str, str]]:
     """Return a snapshot for each of ``names``, and for each reference in the text. Raises ValidationFailed.
 
     Other ``@words`` in the text, such as ``@daily`` of a crontab, stay text.
     """
-    view, known = FleetView(tx, who, settings, now), references.every(tx, who)
+    view, known = FleetView(tx, person, settings, now), references.every(tx, person)
     listed = {reference.name for reference in known}
     mentioned = [name for name in _MENTION.findall(text) if name.lower() in listed or _family(name)]
     wanted = dict.fromkeys(plain(name.strip().removeprefix("@")[:200]) for name in (*names, *mentioned))
@@ -86,10 +86,10 @@ def _snapshot(view: FleetView, name: str, known: Sequence[Reference]) -> dict[st
     }
 
 
-def _find(who: Person, name: str, known: Sequence[Reference]) -> Reference:
+def _find(person: Person, name: str, known: Sequence[Reference]) -> Reference:
     found = [reference for reference in known if reference.name == name.lower()]
     if len(found) > 1:
-        found = [reference for reference in found if reference.team_id == who.team_for("viewer", "read")]
+        found = [reference for reference in found if reference.team_id == person.team_for("viewer", "read")]
     if found:
         return found[0]
     similar = difflib.get_close_matches(f"@{name.lower()}", sorted({f"@{reference.name}" for reference in known}))

@@ -62,7 +62,7 @@ class Recorder:
         """Start the first unfinished step; return the state and who asks. Raises Forbidden."""
         order = self.job.order
         if order.lease_token > 1:
-            earlier = events.of_order(tx, order.id, 0, service.MOST_EVENTS)
+            earlier = events.of_order(tx, order.id, 0, service.MAX_EVENTS)
             self._logged = {_identity(event.type, event.data) for event in earlier}
         state = convert(store.get_state(tx, order.id), RunState)
         if state.results.triage is None and (thread := threads.find(tx, store.get(tx, order.id).thread_id)):
@@ -70,7 +70,7 @@ class Recorder:
             about = memory.investigation_id or str(thread.metadata.get("investigation_id", ""))[:64]
             state = replace(state, memory=replace(memory, investigation_id=about))
         self._start_step(tx, state)
-        return state, service.asker(tx, order)
+        return state, service.get_owner(tx, order)
 
     async def emit(self, step: str, type_: str, data: dict[str, Any]) -> None:
         """Log an event of a step."""
@@ -82,7 +82,7 @@ class Recorder:
         self._log(tx, STEP_FINISHED, _step(step, status, NUMBERS[step]))
         store.change(tx, self.job.order.id, step=NUMBERS[step], state=to_builtins(state), answer=_answer(state))
         self._start_step(tx, state)
-        return service.asker(tx, self.job.order)
+        return service.get_owner(tx, self.job.order)
 
     def _start_step(self, tx: Tx, state: RunState) -> None:
         if step := state.next_step:

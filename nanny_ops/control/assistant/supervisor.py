@@ -14,7 +14,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.model_advice import ModelAdvice
 from nanny_ops.control.assistant.run_state import STEPS, Context, Emit, Memory, RunState
 from nanny_ops.control.assistant.tool_calls import ToolCalls, retry
-from nanny_ops.control.assistant.tool_calls import carry_out as carry_out
+from nanny_ops.control.assistant.tool_calls import execute_action as execute_action
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.assistant import Action, Evidence, Findings, Recommendation, Report, ToolCall, Triage
@@ -81,7 +81,7 @@ def completed_result(state: RunState) -> dict[str, Any]:
 
 async def _triage(context: Context, state: RunState, advice: ModelAdvice) -> Triage:
     def understand(tx: Tx) -> Triage:
-        return triage.understand(FleetView(tx, context.person, context.settings, context.clock()), state)
+        return triage.plan_calls(FleetView(tx, context.person, context.settings, context.clock()), state)
 
     context.person.allow("read")
     found = await retry(lambda: context.database.read(understand))

@@ -17,7 +17,7 @@ GUESTS, NODES, CLUSTERS = "/api/proxmox/guests", "/api/proxmox/nodes", "/api/pro
 STORAGES, UPKEEP, CATALOG = "/api/proxmox/storages", "/api/upkeep", "/api/supply-catalog"
 GUEST_HISTORY = f"{GUESTS}/{{id}}/history"
 #: Names in a sentence.
-NAMED = 5
+MAX_NAMED = 5
 #: A target, whether a condition holds for it (None: unknown), and the values that show why.
 Verdict = tuple[Target, bool | None, dict[str, Any]]
 _LAST_SECOND = 253_402_300_799
@@ -80,19 +80,19 @@ def tally(verdicts: Sequence[Verdict], args: Check, yes: str, no: str, unknown_w
     unknown = [target for target, holds, _ in verdicts if holds is None]
     found = [target for target, holds, _ in verdicts if holds is (not args.invert)]
     figures = {"matching": len(found), "known": len(known), "unknown": len(unknown)}
-    doubt = f"{listed(unknown)}: {unknown_why}."
+    caveat = f"{listed(unknown)}: {unknown_why}."
     if not known:
-        return replace(insufficient(f"unknown for {doubt}", source), figures=figures, unknown=refs(unknown))
+        return replace(insufficient(f"unknown for {caveat}", source), figures=figures, unknown=refs(unknown))
     if len(known) == 1:
         summary = f"{known[0].ref} {_singular(yes if found else no)}."
     elif found:
         summary = f"{len(found)} of {len(known)} {noun_of(known)} {_singular(yes) if len(found) == 1 else yes}"
-        summary += f": {listed(found)}." if len(found) <= NAMED else "."
+        summary += f": {listed(found)}." if len(found) <= MAX_NAMED else "."
     else:
         summary = f"{'' if unknown else 'All '}{len(known)} {noun_of(known)} {no}."
-    shown = set(known if len(known) == 1 or (len(known) <= NAMED and not found) else found)
+    shown = set(known if len(known) == 1 or (len(known) <= MAX_NAMED and not found) else found)
     return ToolResult(
-        summary=f"{summary} Unknown for {doubt}" if unknown else summary,
+        summary=f"{summary} Unknown for {caveat}" if unknown else summary,
         figures=figures,
         rows=[target.row(**values) for target, _, values in verdicts if target in shown],
         subjects=refs(found),
@@ -121,13 +121,13 @@ def noun_of(targets: Collection[Target]) -> str:
 
 def listed(targets: Collection[Target]) -> str:
     """Name a few targets, or count many."""
-    names = some(refs(targets))
-    return names if len(targets) <= NAMED else f"{len(targets)} {noun_of(targets)} ({names})"
+    names = join_first(refs(targets))
+    return names if len(targets) <= MAX_NAMED else f"{len(targets)} {noun_of(targets)} ({names})"
 
 
-def some(names: Sequence[str], most: int = NAMED) -> str:
+def join_first(names: Sequence[str], limit: int = MAX_NAMED) -> str:
     """Join the first names."""
-    return ", ".join([*names[:most], *(["..."] if len(names) > most else [])])
+    return ", ".join([*names[:limit], *(["..."] if len(names) > limit else [])])
 
 
 def count(number: float, noun: str) -> str:

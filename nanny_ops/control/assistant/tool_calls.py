@@ -28,7 +28,7 @@ BACKOFF = (0.2, 1.0)
 START_WAIT, END_WAIT, POLL = 2.0, 15.0, 0.25
 
 
-def carry_out(tx: Tx, context: Context, action: Action) -> ActionOutcome:
+def execute_action(tx: Tx, context: Context, action: Action) -> ActionOutcome:
     """Carry out an approved action as the context's person. Raises Forbidden, and Conflict for an outdated plan."""
     context.person.require(action.team_id, "operator", "patch")
     execute = registry.find(action.tool).execute
@@ -96,7 +96,7 @@ class ToolCalls:
         ):
             return result
         action = replace(result.actions[0], step_id=key)
-        outcome = await self.context.database.write(lambda tx: carry_out(tx, self.context, action))
+        outcome = await self.context.database.write(lambda tx: execute_action(tx, self.context, action))
         if call.tool == "start_investigation":
             await self._await_diagnosis(outcome.ids[0])
         status = await registry.read(self.context, "investigation_status", {"investigation_id": outcome.ids[0]})

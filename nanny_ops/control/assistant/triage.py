@@ -6,10 +6,10 @@ from typing import Any
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.call_arguments import (
-    ABOUT_UPDATES,
-    CHANGING,
+    MUTATING_TOOLS,
     NAMES,
     SELECTION,
+    UPDATE_TOOLS,
     explain_unknown,
     pick,
     to_call,
@@ -21,13 +21,13 @@ from nanny_ops.control.assistant.follow_up import FollowUp
 from nanny_ops.control.assistant.intent import REPLIES, Intent, search
 from nanny_ops.control.assistant.quantity import NUMERIC
 from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
-from nanny_ops.control.assistant.tool import some
+from nanny_ops.control.assistant.tool import join_first
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, Triage
 from nanny_ops.protocol.investigation import LONGEST_ISSUE
 
 
-def understand(view: FleetView, state: RunState) -> Triage:
+def plan_calls(view: FleetView, state: RunState) -> Triage:
     """Return the calls that answer a question, or the reply that says why there are none."""
     if state.calls:
         return from_calls(state.calls, state.question)
@@ -45,7 +45,7 @@ def understand(view: FleetView, state: RunState) -> Triage:
         return Triage(reply=notes[0], confidence_score=1)
     if "user_request" in state.references:  # the API's longer form of the question
         others = dict(state.references)
-        return understand(view, replace(state, question=others.pop("user_request"), references=others))
+        return plan_calls(view, replace(state, question=others.pop("user_request"), references=others))
     return Triage(category="knowledge", confidence_score=0.5) if state.references else Triage(reply=REPLIES["unknown"])
 
 
@@ -99,30 +99,32 @@ class _Planner:
             self.notes.append(f"Only the first {MAX_QUESTION} characters were read as the question.")
 
     def _plan_clause(self, clause: Clause, intent: Intent) -> None:
-        tools = self._continued(clause, intent.tools) if intent.continues else intent.tools
-        if self._earlier.last.tool in ABOUT_UPDATES and search("(would|will) (it|that|this) cost$", clause.text):
+        tools = self._follow_up_tools(clause, intent.tools) if intent.continues else intent.tools
+        if self._earlier.last.tool in UPDATE_TOOLS and search("(would|will) (it|that|this) cost$", clause.text):
             tools = ["patch_estimate"]
-        if not tools or not self._is_understood(clause, tools[-1], weak=intent.weak):
+        if not tools or not self._is_answerable(clause, tools[-1], weak=intent.weak):
             return
         arguments = self._earlier.inherited(clause, tools[0]) | clause.arguments
         is_aimed = (NAMES | {"kind", "packages", "security_only"}) & arguments.keys() or intent.continues
         is_aimed = is_aimed or (
-            self._earlier.last.tool in ABOUT_UPDATES and search("them|th[eo]se", clause.text) is not None
+            self._earlier.last.tool in UPDATE_TOOLS and search("them|th[eo]se", clause.text) is not None
         )
-        if tools[0] in (*CHANGING, "start_investigation") and not (is_aimed or search("{everything}", clause.text)):
+        if tools[0] in (*MUTATING_TOOLS, "start_investigation") and not (
+            is_aimed or search("{everything}", clause.text)
+        ):
             raise ValidationFailed("Which host or guest do you mean?")
         if clause.advisories:
             shown = "updates of the named software" if "packages" in arguments else "security updates of any package"
-            self.notes.append(f"I cannot look up {some(clause.advisories)}, so this covers pending {shown}.")
+            self.notes.append(f"I cannot look up {join_first(clause.advisories)}, so this covers pending {shown}.")
         calls = []
         for tool in tools:
-            chained = {"targets": [PREVIOUS]} if tool in CHANGING and tool != tools[0] else {}
+            chained = {"targets": [PREVIOUS]} if tool in MUTATING_TOOLS and tool != tools[0] else {}
             calls.append(to_call(self._view, tool, clause, self._texts(tool, clause) | arguments | chained))
         self.calls += [call for call in self._checked(clause, calls) if call not in self.calls]
 
     def _checked(self, clause: Clause, calls: list[ToolCall]) -> list[ToolCall]:
         """Refuse a change that would leave out a condition, and note a number that no tool takes."""
-        if calls[-1].tool in CHANGING:
+        if calls[-1].tool in MUTATING_TOOLS:
             _refuse_change(unused_words(clause))
         elif "limit" not in clause.arguments and (number := search(r"(?!1\b)\d[\d.]*\w*", clause.text)):
             taken = {name for call in calls for name in call.arguments}
@@ -131,12 +133,12 @@ class _Planner:
                 return [replace(call, score=0.6) for call in calls]
         return calls
 
-    def _continued(self, clause: Clause, tools: list[str]) -> list[str]:
+    def _follow_up_tools(self, clause: Clause, tools: list[str]) -> list[str]:
         """Return the tools of a clause like "do it", whose meaning depends on what came before."""
         last, acts = self._earlier.last.tool, tools == ["patch_targets"]
-        if acts and last in CHANGING and not clause.arguments:
+        if acts and last in MUTATING_TOOLS and not clause.arguments:
             self.notes += [] if self.calls else [REPLIES["approval"]]
-        elif last in ABOUT_UPDATES or {"packages", "security_only"} & clause.arguments.keys():
+        elif last in UPDATE_TOOLS or {"packages", "security_only"} & clause.arguments.keys():
             return tools
         elif acts and last == "reboot_required":
             return ["reboot_targets"]
@@ -144,10 +146,10 @@ class _Planner:
             self.notes.append(REPLIES["unsupported" if last and acts else "unknown"])
         return []
 
-    def _is_understood(self, clause: Clause, tool: str, *, weak: bool) -> bool:
+    def _is_answerable(self, clause: Clause, tool: str, *, weak: bool) -> bool:
         """Return whether a clause can be answered despite unknown words. Raises NotFound, ValidationFailed."""
         explain_unknown(self._view, tool, clause)
-        if tool in CHANGING:
+        if tool in MUTATING_TOOLS:
             _refuse_change(clause.unknown)
         words = _quoted(clause.unknown)
         if words and (weak or 2 * len(clause.unknown) > len(clause.text.split())):
@@ -165,7 +167,7 @@ class _Planner:
 
 
 def _quoted(words: Sequence[str]) -> str:
-    return some([f"'{word[:40]}'" for word in dict.fromkeys(words)])
+    return join_first([f"'{word[:40]}'" for word in dict.fromkeys(words)])
 
 
 def _refuse_change(words: Sequence[str]) -> None:

@@ -52,7 +52,7 @@ from nanny_ops.protocol.legacy import NANNYAGENT, PENDING, LegacyMetrics
 T = TypeVar("T")
 Json = dict[str, Any]
 #: Agents in one list; this dialect has no pages.
-LISTED = 100
+MAX_LISTED = 100
 #: Error messages that these agents match on; they read the text, not the status.
 ERROR_MESSAGES: dict[tuple[str, type[NannyError]], tuple[int, str]] = {
     ("register", AuthorizationPending): (400, PENDING),
@@ -140,8 +140,8 @@ async def _refresh(request: Request, body: Json, _take: Take) -> Json:
 
 async def _renew(request: Request, body: Json, _take: Take) -> Json:
     tokens: Any = await _command(request, _read(Refresh, {**body, "action": "refresh"}))
-    lasting = {"token_type": tokens.token_type, "refresh_token_expires_in": REFRESH_DAYS * 86_400}
-    return {**_granted(tokens), **lasting}
+    refresh = {"token_type": tokens.token_type, "refresh_token_expires_in": REFRESH_DAYS * 86_400}
+    return {**_granted(tokens), **refresh}
 
 
 async def _register_with_token(request: Request, body: Json, _take: Take) -> Json:
@@ -155,19 +155,19 @@ async def _register_with_token(request: Request, body: Json, _take: Take) -> Jso
 
 
 async def _ingest(request: Request, body: Json, take: Take) -> Json:
-    control, who = state_of(request), await host_agent(request)
-    if request.headers.get("x-agent-id", who.id) != who.id:
+    control, person = state_of(request), await host_agent(request)
+    if request.headers.get("x-agent-id", person.id) != person.id:
         raise Forbidden("X-Agent-ID names another agent than the token does.")
-    reading, kept = to_reading(who, _read(LegacyMetrics, body), control.clock())
-    await take(who, reading, kept)
-    if who.dialect != NANNYAGENT:
-        await set_dialect(control, who.id, NANNYAGENT)
+    reading, kept = to_reading(person, _read(LegacyMetrics, body), control.clock())
+    await take(person, reading, kept)
+    if person.dialect != NANNYAGENT:
+        await set_dialect(control, person.id, NANNYAGENT)
     return {"success": True, "message": "metrics recorded"}
 
 
 async def _list(request: Request, _body: Json, _take: Take) -> Json:
-    control, who = state_of(request), await person(request)
-    found, _ = await control.database.read(lambda tx: store.page(tx, who.teams, LISTED, 0))
+    control, caller = state_of(request), await person(request)
+    found, _ = await control.database.read(lambda tx: store.page(tx, caller.teams, MAX_LISTED, 0))
     return {"agents": [to_legacy(agent, control.clock()) for agent in found]}
 
 
@@ -179,8 +179,8 @@ async def _revoke(request: Request, body: Json, _take: Take) -> Json:
 
 
 async def _health(request: Request, body: Json, _take: Take) -> Json:
-    control, who = state_of(request), await person(request)
-    agent = await control.database.read(lambda tx: agents.seen_by(tx, who, _agent_id(body)))
+    control, caller = state_of(request), await person(request)
+    agent = await control.database.read(lambda tx: agents.seen_by(tx, caller, _agent_id(body)))
     newest, _ = await control.database.read(lambda tx: readings.page(tx, agent, (None, None), 1, 0))
     latest = from_json(newest[0].body) if newest else None
     return {"agent_id": agent.id, **to_status(agent, control.clock()), "latest_metrics": latest}
@@ -237,11 +237,11 @@ def to_legacy(agent: Agent, now: datetime) -> dict[str, Any]:
 
 def to_status(agent: Agent, now: datetime) -> dict[str, Any]:
     """Return the status, health and last report of an agent."""
-    judged = "offline" if agent.status == "revoked" else health(agent.last_seen, now)
+    assessed = "offline" if agent.status == "revoked" else health(agent.last_seen, now)
     words = {"healthy": "healthy", "stale": "stale"}
     return {
         "status": agent.status,
-        "health": words.get(judged, "inactive"),
+        "health": words.get(assessed, "inactive"),
         "last_seen": stamp_micros(agent.last_seen) or "",
     }
 

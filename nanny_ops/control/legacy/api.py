@@ -63,17 +63,17 @@ ACKNOWLEDGED: dict[int | str, dict[str, Any]] = {
 
 @router.get("/api/files/{collection}/{script_id}/{name}", response_class=Response, responses=BYTES)
 async def download_legacy_script(
-    collection: str, script_id: str, name: str, who: AsAnyone, control: Control
+    collection: str, script_id: str, name: str, caller: AsAnyone, control: Control
 ) -> Response:
     """Download a script. Each order has its own script URL, and fetching it starts the order."""
-    script = await control.database.read(lambda tx: scripts.named(tx, script_id, who.teams))
+    script = await control.database.read(lambda tx: scripts.named(tx, script_id, caller.teams))
     if name != orders.file_name(script_id):
         raise NotFound(f"There is no file '{name}'.")
 
     def begin(tx: Tx) -> Reply | None:
-        scripts.fetched(tx, script_id, who, control.clock())
-        if isinstance(who, HostAgent) and collection != orders.SCRIPTS:
-            return orders.start(tx, who, collection, script, control.clock(), bounds_of(control.settings))
+        scripts.get_for_download(tx, script_id, caller, control.clock())
+        if isinstance(caller, HostAgent) and collection != orders.SCRIPTS:
+            return orders.start(tx, caller, collection, script, control.clock(), bounds_of(control.settings))
         return None
 
     if (reply := await control.database.write(begin)) is not None and not (answer := to_answer(control, reply)).proceed:
@@ -83,9 +83,9 @@ async def download_legacy_script(
 
 
 @router.get("/api/scripts/{script_id}/validate", responses=UNKNOWN)
-async def validate_legacy_script(script_id: str, who: AsAnyone, control: Control) -> dict[str, str]:
+async def validate_legacy_script(script_id: str, caller: AsAnyone, control: Control) -> dict[str, str]:
     """Return the expected hash of a script, in lower-case hex."""
-    script = await control.database.read(lambda tx: scripts.named(tx, script_id, who.teams))
+    script = await control.database.read(lambda tx: scripts.named(tx, script_id, caller.teams))
     return {"id": script.id, "sha256": script.sha256, "name": script.name}
 
 

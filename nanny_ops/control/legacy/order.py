@@ -39,7 +39,7 @@ UNLISTED = "The script printed no list of packages."
 
 
 def start(
-    tx: Tx, agent: HostAgent, operation_id: str, script: Script, now: datetime, bounds: Bounds = lease.USUAL
+    tx: Tx, agent: HostAgent, operation_id: str, script: Script, now: datetime, bounds: Bounds = lease.DEFAULT_BOUNDS
 ) -> lease.Reply:
     """Start an order whose agent fetches its script, or have the agent wait for the target.
 

@@ -18,7 +18,7 @@ from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited, 
 
 log = structlog.get_logger()
 #: Further attempts after a connection error, a 5xx, or a 429 that asks for at most ``LONGEST_WAIT`` seconds.
-RETRIES, LONGEST_WAIT = 2, 5
+RETRIES, MAX_WAIT = 2, 5
 #: Failed requests in a row after which a provider is skipped, and for how many seconds.
 BREAKER_FAILURES, BREAKER_SECONDS = 3, 60
 
@@ -79,7 +79,7 @@ class ModelChain:
             except (ModelMisconfigured, ModelTimeout):
                 raise
             except ModelRateLimited as error:
-                if error.details["retry_after"] > LONGEST_WAIT:
+                if error.details["retry_after"] > MAX_WAIT:
                     raise
                 await self._sleep(error.details["retry_after"])
             except ModelFailed:

@@ -29,11 +29,11 @@ def of_event(tx: Tx, event: Event) -> Notification:
     """Return the message about a fleet event."""
     record = event.payload["record"]
     detail = record["detail"]
-    what = " ".join(filter(None, [record["kind"], detail.get("outcome") and f"({detail['outcome']})"]))
+    subject = " ".join(filter(None, [record["kind"], detail.get("outcome") and f"({detail['outcome']})"]))
     facts = {"cluster": record["cluster_name"], "object": record["object"], **detail, "time": record["at"]}
     lines = [f"{name}: {_value(value)}" for name, value in facts.items() if value and name not in OMITTED]
     guest = store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
-    title = f"{_subject(record, guest)}: {what.replace('.', ' ').replace('_', ' ')}"
+    title = f"{_subject(record, guest)}: {subject.replace('.', ' ').replace('_', ' ')}"
     message = _message(event.kind, record["at"], rule.severity(record), title, [detail.get("reason") or "", *lines])
     return replace(message, data={"seq": event.seq, **record})
 
@@ -49,7 +49,7 @@ def digest(tx: Tx, event: Event) -> Notification | None:
         return None
     counts = Counter(map(_result, found))
     problems = [order for order in found if _result(order) != "succeeded"]
-    parents = orders.some(tx, ids).values()
+    parents = orders.get_many(tx, ids).values()
     unfinished = any(parent.outcome not in GOOD for parent in parents)
     reasons = [detail.get("reason") or "", *(parent.reason for parent in parents)]
     lines = [*dict.fromkeys(reasons), *_by_kind(found), *map(_problem, problems[:LISTED])]

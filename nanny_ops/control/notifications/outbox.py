@@ -24,11 +24,11 @@ from nanny_ops.protocol.notification import Notification, NotificationDelivery
 
 log = structlog.get_logger()
 #: Events that one transaction reads, and messages that Apprise sends as one.
-READ_AT_ONCE, COMBINED = 200, 100
+READ_BATCH, COMBINED = 200, 100
 #: Seconds of a lease, which covers waiting for a process, and between two messages through Apprise.
-LEASE, APART = 2 * sender.DEADLINE + 10, 10
+LEASE, MIN_INTERVAL = 2 * sender.DEADLINE + 10, 10
 #: Seconds before the first retry, and between two at most.
-FIRST_RETRY, LONGEST_RETRY = 5, 900
+FIRST_RETRY, MAX_RETRY = 5, 900
 GIVE_UP = timedelta(hours=24)
 #: Statuses by which a receiver rejects this message; retrying would block those behind it.
 REJECTED = frozenset({400, 410, 413, 415, 422})
@@ -37,7 +37,7 @@ REJECTED = frozenset({400, 410, 413, 415, 422})
 def collect(tx: Tx, target_id: str, now: datetime) -> None:
     """Queue messages for the next events that a target has not read."""
     target = store.get(tx, target_id)
-    if target is None or not (found := events.after(tx, target.last_seq, READ_AT_ONCE, subject(target.team_id))):
+    if target is None or not (found := events.after(tx, target.last_seq, READ_BATCH, subject(target.team_id))):
         return
     messages = []
     for event in found:
@@ -66,14 +66,14 @@ def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyE
         return
     if error is None:
         store.note_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
-        pause = APART if target.type == "apprise" else 0
+        pause = MIN_INTERVAL if target.type == "apprise" else 0
         store.change(tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error="")
         return
     rejected = error.details.get("status") in REJECTED
     store.note_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
     store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
     backoff = FIRST_RETRY * 2 ** min(attempted[0].attempts, 10) * random.uniform(0.8, 1)  # noqa: S311  jitter
-    wait = 0 if rejected else min(LONGEST_RETRY, max(backoff, error.details.get("retry_after", 0)))
+    wait = 0 if rejected else min(MAX_RETRY, max(backoff, error.details.get("retry_after", 0)))
     store.change(tx, target, claim="", not_before=_after(now, wait), last_error=error.message)
 
 

@@ -29,7 +29,7 @@ TEMPLATES = ("{{", "{%", "{#", "#jinja2:")
 #: Prefix of keys with a meaning in Ansible's JSON, such as a value to decrypt with Ansible Vault.
 MARKS = "__ansible_"
 #: Maximum characters of a text, and maximum depth of nested lists and objects.
-LONGEST, DEEPEST = 16_384, 8
+MAX_LENGTH, MAX_DEPTH = 16_384, 8
 
 
 def options(specs: Any) -> list[PlaybookOption]:
@@ -108,13 +108,13 @@ def _is(name: str, value: Any, kind: str) -> None:
 
 def _refuse_templates(name: str, value: Any, depth: int = 0) -> None:
     """Refuse text that Ansible would evaluate: a template in a variable runs on the control plane."""
-    if depth > DEEPEST:
+    if depth > MAX_DEPTH:
         raise ValidationFailed(f"vars: '{name}' is nested too deeply.", field="vars")
     if isinstance(value, str):
         if any(sign in value for sign in TEMPLATES):
             raise ValidationFailed(f"vars: '{name}' must not contain a template.", field="vars")
-        if len(value) > LONGEST or "\0" in value:
-            raise ValidationFailed(f"vars: '{name}' must be text of at most {LONGEST} characters.", field="vars")
+        if len(value) > MAX_LENGTH or "\0" in value:
+            raise ValidationFailed(f"vars: '{name}' must be text of at most {MAX_LENGTH} characters.", field="vars")
     elif isinstance(value, Mapping):
         for key, inner in value.items():
             if str(key).startswith(MARKS):

@@ -27,11 +27,11 @@ NEEDED = ("ansible-core", "ansible-runner")
 NAME = re.compile(r"[a-z0-9][a-z0-9_-]{0,63}")
 META = ".meta.yml"
 #: Path of our collection in a directory of collections.
-OURS = "ansible_collections/nanny/ops"
+COLLECTION_PATH = "ansible_collections/nanny/ops"
 #: Folder in playbook_dir with files for hosts, such as packages, and the pattern of their names.
 FILES, FILE_NAME = "packages", re.compile(r"[A-Za-z0-9][A-Za-z0-9._+~-]{0,254}")
 #: Allowed keys of ``nanny_ops`` in a playbook's meta file.
-OWN = frozenset({"changes", "timeout_seconds", "token", "files", "required_one_of"})
+META_KEYS = frozenset({"changes", "timeout_seconds", "token", "files", "required_one_of"})
 #: Maximum bytes of a meta file, and maximum files and bytes of a directory for its checksum.
 META_CAP, TREE_FILES, TREE_BYTES = 262_144, 5000, 256 * 1024 * 1024
 
@@ -61,8 +61,8 @@ class Catalogue:
                 if name not in found:
                     found[name] = entry
                 elif origin == "site":
-                    trouble = f"A shipped playbook has the name '{name}' too; rename this one."
-                    found[f"{name} (site)"] = replace(entry, playbook=replace(entry.playbook, trouble=trouble))
+                    problem = f"A shipped playbook has the name '{name}' too; rename this one."
+                    found[f"{name} (site)"] = replace(entry, playbook=replace(entry.playbook, trouble=problem))
         return [found[name] for name in sorted(found)]
 
     def find(self, name: str) -> Entry:
@@ -130,7 +130,7 @@ class Catalogue:
                 continue
             try:
                 _guard(path)
-                _demand_utf8(path)
+                _require_utf8(path)
                 yield Entry(_described(bare, _read(meta)), path)
             except ValidationFailed as error:
                 yield Entry(replace(bare, trouble=error.message), path)
@@ -156,7 +156,7 @@ def shipped_collections(prefix: Path | None = None) -> list[Path]:
     """Return the directory of the shipped collection: below ``prefix`` (of the installation), or in a checkout."""
     homes = (prefix or Path(sys.prefix), Path(nanny_ops.__file__).parents[1])
     found = (home / "ansible" / "collections" for home in homes)
-    return [path for path in found if (path / OURS).is_dir()][:1]
+    return [path for path in found if (path / COLLECTION_PATH).is_dir()][:1]
 
 
 def _installed(name: str) -> bool:
@@ -179,7 +179,7 @@ def _guard(path: Path) -> None:
         raise ValidationFailed("Everybody can write to it or its directory; change that with chmod o-w.")
 
 
-def _demand_utf8(path: Path) -> None:
+def _require_utf8(path: Path) -> None:
     """Refuse a playbook in an encoding that Ansible cannot read."""
     try:
         with path.open("rb") as file:
@@ -215,8 +215,8 @@ def _read(meta: Path) -> Mapping[str, Any]:
 
 def _described(bare: Playbook, meta: Mapping[str, Any]) -> Playbook:
     specs, own = meta.get("argument_specs", {}), meta.get("nanny_ops", {})
-    if not isinstance(own, Mapping) or own.keys() - OWN:
-        raise ValidationFailed(f"nanny_ops: the only allowed keys are {', '.join(sorted(OWN))}.")
+    if not isinstance(own, Mapping) or own.keys() - META_KEYS:
+        raise ValidationFailed(f"nanny_ops: the only allowed keys are {', '.join(sorted(META_KEYS))}.")
     changes, timeout = own.get("changes", True), own.get("timeout_seconds", bare.timeout_seconds)
     if not isinstance(changes, bool) or not isinstance(timeout, int) or not 0 < timeout <= LONGEST:
         raise ValidationFailed(f"nanny_ops: 'changes' must be true or false, 'timeout_seconds' 1 to {LONGEST}.")

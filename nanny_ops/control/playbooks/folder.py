@@ -50,7 +50,7 @@ class Order:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Ending:
+class RunResult:
     """The result of a run; ``hosts`` is Ansible's recap by host."""
 
     outcome: RunOutcome
@@ -88,7 +88,7 @@ class Folders:
         home = self.path.absolute() / "ansible"
         return home / hashlib.sha256(team.encode()).hexdigest()[:8] if team else home
 
-    def there(self) -> list[str]:
+    def run_ids(self) -> list[str]:
         """Return the ids of all runs that have a folder."""
         runs = self.path / "runs"
         return [path.name for path in runs.iterdir()] if runs.is_dir() else []
@@ -97,7 +97,7 @@ class Folders:
         """Return a run's folder."""
         return Folder(self.path / "runs" / run_id)
 
-    def alone(self) -> IO[bytes] | None:
+    def try_lock(self) -> IO[bytes] | None:
         """Lock the execution of runs while the returned file is open; None if another process has the lock."""
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         file = (self.path / "lock").open("ab")
@@ -171,7 +171,7 @@ class Folder:
         return True
 
     @property
-    def began(self) -> bool:
+    def has_started(self) -> bool:
         """Check whether a supervisor has started the run."""
         return (self.path / "began").exists()
 
@@ -184,20 +184,20 @@ class Folder:
         """Check whether the run was cancelled."""
         return (self.path / "cancel").exists()
 
-    def end(self, ending: Ending) -> None:
+    def end(self, ending: RunResult) -> None:
         """Write the result atomically, and delete the files that were needed for the run."""
         shutil.rmtree(self.runner, ignore_errors=True)
         new = self.path / "end.json.new"
         _write(new, asdict(ending))
         new.replace(self.path / "end.json")
 
-    def ending(self) -> Ending | None:
+    def read_result(self) -> RunResult | None:
         """Return the result of the run, None if there is none."""
         try:
             values = json.loads((self.path / "end.json").read_text())
         except FileNotFoundError:
             return None
-        return Ending(**{**values, "outcome": RunOutcome(values["outcome"])})
+        return RunResult(**{**values, "outcome": RunOutcome(values["outcome"])})
 
     @contextmanager
     def held(self) -> Iterator[bool]:
@@ -208,7 +208,7 @@ class Folder:
         finally:
             os.close(descriptor)
 
-    def is_kept(self) -> bool:
+    def is_supervised(self) -> bool:
         """Check whether the run's supervisor is alive."""
         try:
             descriptor = os.open(self.path / "lock", os.O_RDWR | os.O_CLOEXEC)

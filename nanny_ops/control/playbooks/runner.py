@@ -11,7 +11,7 @@ from typing import Any
 
 from nanny_ops.control.playbooks import token_relay
 from nanny_ops.control.playbooks.catalogue import shipped_collections
-from nanny_ops.control.playbooks.folder import Ending, Folder, Order
+from nanny_ops.control.playbooks.folder import Folder, Order, RunResult
 from nanny_ops.control.playbooks.process_tree import MARK
 from nanny_ops.control.playbooks.runner_events import RunRecorder
 from nanny_ops.protocol.playbook_run import RunOutcome
@@ -70,8 +70,8 @@ def ssh_options(order: Order, home: Path | None = None) -> list[str]:
     if order.only_this_key:
         return [*found, "IdentitiesOnly=yes", "IdentityAgent=none"]
     if order.with_user_keys:
-        there = (home or Path(pwd.getpwuid(os.getuid()).pw_dir)) / ".ssh"
-        found += [f'IdentityFile="{there / name}"' for name in IDENTITIES if os.access(there / name, os.R_OK)]
+        existing = (home or Path(pwd.getpwuid(os.getuid()).pw_dir)) / ".ssh"
+        found += [f'IdentityFile="{existing / name}"' for name in IDENTITIES if os.access(existing / name, os.R_OK)]
     return found
 
 
@@ -82,7 +82,7 @@ def run(
     cancelled: Callable[[], bool],
     printed: Callable[[str], None],
     finish: Callable[[], object],
-) -> Ending:
+) -> RunResult:
     """Run a playbook to its end; ``account`` receives each event, ``printed`` the output that belongs to it.
 
     ``finish`` kills remaining processes before ansible-runner waits for the end of their output.
@@ -118,10 +118,10 @@ def run(
         event_handler=handle,
         cancel_callback=stop,
     )
-    return ending(account, ended.rc)
+    return to_result(account, ended.rc)
 
 
-def ending(account: RunRecorder, exit_code: int | None) -> Ending:
+def to_result(account: RunRecorder, exit_code: int | None) -> RunResult:
     """Return the result of a run by its recap; without one Ansible itself failed."""
     hosts = account.hosts
     lost = sorted(host for host, stats in hosts.items() if stats["unreachable"])
@@ -142,7 +142,7 @@ def ending(account: RunRecorder, exit_code: int | None) -> Ending:
         outcome, reason = RunOutcome.PLAY_FAILED, f"Ansible ended with {exit_code}."
     else:
         outcome, reason = RunOutcome.OK, ""
-    return Ending(outcome=outcome, reason=reason[:2000], exit_code=exit_code, hosts=hosts, left_out=account.left_out)
+    return RunResult(outcome=outcome, reason=reason[:2000], exit_code=exit_code, hosts=hosts, left_out=account.left_out)
 
 
 def _listed(names: list[str]) -> str:

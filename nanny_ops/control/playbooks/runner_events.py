@@ -9,7 +9,7 @@ from nanny_ops.protocol.playbook_run import HappeningKind, HostState, PlaybookEv
 from nanny_ops.protocol.redaction import masked
 
 #: Maximum number of records of a run, and of further ones for hosts that failed or were unreachable.
-MOST, MOST_BAD = 2000, 500
+MAX_EVENTS, MAX_FAILURE_EVENTS = 2000, 500
 #: Maximum characters of a name, and of a host's message.
 NAME, MESSAGE = 255, 1024
 #: Maximum number of stored lines that Ansible printed outside of tasks, such as why it could not start.
@@ -106,10 +106,10 @@ class RunRecorder:
         self, kind: HappeningKind, at: str, data: Mapping[str, Any], *, always: bool = False, **more: Any
     ) -> None:
         bad = more.get("state") in {"failed", "unreachable"}
-        if not always and self.emitted >= MOST and not (bad and self.bad < MOST_BAD):
+        if not always and self.emitted >= MAX_EVENTS and not (bad and self.bad < MAX_FAILURE_EVENTS):
             self.left_out += 1
             return
-        if self.emitted >= MOST:
+        if self.emitted >= MAX_EVENTS:
             self.bad += bad
         else:
             self.emitted += 1

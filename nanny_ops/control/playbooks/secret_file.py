@@ -7,7 +7,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NotConfigured
 
 #: Settings that name a file, and its description.
-NAMED = {
+SECRET_LABELS = {
     "playbook_ssh_key_file": "the SSH key",
     "playbook_vault_password_file": "the vault's password",
     "playbook_known_hosts_file": "the known host keys",
@@ -24,15 +24,15 @@ def _check_readable(path: Path) -> None:
         file.read(1)
 
 
-def require_readable(settings: Settings, look: Callable[[Path], None] = _check_readable) -> None:
+def require_readable(settings: Settings, check: Callable[[Path], None] = _check_readable) -> None:
     """Raise NotConfigured, with the setting but without the path, for a file that cannot be read."""
-    for setting, what in NAMED.items():
+    for setting, label in SECRET_LABELS.items():
         path: Path | None = getattr(settings, setting)
         if path is None:
             continue
         try:
-            look(path)
+            check(path)
         except OSError as error:
-            message = f"Cannot read the file of {what}: {error.strerror}. Check the setting {setting}."
+            message = f"Cannot read the file of {label}: {error.strerror}. Check the setting {setting}."
             more = HIDDEN if isinstance(error, PermissionError) else ""
             raise NotConfigured(message + more, setting=setting) from error

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from nanny_ops.control.playbooks import process_tree, runner, token_relay
-from nanny_ops.control.playbooks.folder import Ending, Folder, Order
+from nanny_ops.control.playbooks.folder import Folder, Order, RunResult
 from nanny_ops.control.playbooks.runner_events import RunRecorder, clean
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.run import daemonize, run
@@ -25,7 +25,7 @@ START = 30
 #: Maximum bytes of Ansible's output that are kept, and of a file that a process of the run may write.
 OUTPUT_CAP, FILE_CAP = 4 * 1024 * 1024, 4 * 1024**3
 #: Maximum bytes of a secret file to read for masking, and minimum length of a secret.
-SECRET_CAP, SECRET_LEAST = 65_536, 6
+SECRET_CAP, MIN_SECRET_LENGTH = 65_536, 6
 
 
 def launch(folder: Folder, token: str = "") -> None:
@@ -49,43 +49,45 @@ def keep(folder: Folder, clock: Callable[[], float] = time.monotonic) -> None:
         try:
             ending = _run(folder, folder.order(), clock)
         except Exception as error:  # noqa: BLE001  the only one of this process: after any error the run has ended
-            ending = Ending(outcome=RunOutcome.PLAY_FAILED, reason=f"{type(error).__name__}: {error}"[:2000])
+            ending = RunResult(outcome=RunOutcome.PLAY_FAILED, reason=f"{type(error).__name__}: {error}"[:2000])
         process_tree.kill(lambda: process_tree.descendants(os.getpid()))
         folder.end(ending)
 
 
-def _run(folder: Folder, order: Order, clock: Callable[[], float]) -> Ending:
+def _run(folder: Folder, order: Order, clock: Callable[[], float]) -> RunResult:
     process_tree.adopt_orphans()
     limit(order)
     lower_priority()
     deadline = clock() + order.timeout
-    why: list[RunOutcome] = []
+    cause: list[RunOutcome] = []
 
     def end(_number: int, _frame: object) -> None:
-        why.append(RunOutcome.UNKNOWN)
+        cause.append(RunOutcome.UNKNOWN)
 
     signal.signal(signal.SIGTERM, end)
 
     def over() -> bool:
-        if not why and folder.cancelled:
-            why.append(RunOutcome.CANCELLED)
-        elif not why and clock() >= deadline:
-            why.append(RunOutcome.TIMED_OUT)
-        return bool(why)
+        if not cause and folder.cancelled:
+            cause.append(RunOutcome.CANCELLED)
+        elif not cause and clock() >= deadline:
+            cause.append(RunOutcome.TIMED_OUT)
+        return bool(cause)
 
     # ansible-runner writes its environment to a file, so the token is removed from it; token_relay passes it on.
     token = os.environ.pop(token_relay.TOKEN, "")
     with RunLog.of(folder, secrets_of(order, token)) as run_log:
         account = RunRecorder(run_log.emit, run_log.secrets)
         ended = runner.run(folder, order, account, over, run_log.print, _end_all)
-    if not why:
+    if not cause:
         return ended
     reason = {
         RunOutcome.CANCELLED: "The run was cancelled and all its processes on this machine were killed.",
         RunOutcome.UNKNOWN: "Its process was terminated from outside, perhaps together with the control plane's unit.",
         RunOutcome.TIMED_OUT: f"The run exceeded its limit of {order.timeout} seconds; all its processes were killed.",
     }
-    return Ending(outcome=why[0], reason=reason[why[0]], exit_code=None, hosts=account.hosts, left_out=account.left_out)
+    return RunResult(
+        outcome=cause[0], reason=reason[cause[0]], exit_code=None, hosts=account.hosts, left_out=account.left_out
+    )
 
 
 def lower_priority(nice: Callable[[int], object] = os.nice) -> None:
@@ -103,10 +105,10 @@ def limit(order: Order) -> None:
         resource.RLIMIT_FSIZE: FILE_CAP,
         resource.RLIMIT_CORE: 0,
     }
-    for what, value in wanted.items():
-        _, hard = resource.getrlimit(what)
-        most = value if hard == resource.RLIM_INFINITY else min(value, hard)
-        resource.setrlimit(what, (most, most))
+    for limit_name, value in wanted.items():
+        _, hard = resource.getrlimit(limit_name)
+        capped = value if hard == resource.RLIM_INFINITY else min(value, hard)
+        resource.setrlimit(limit_name, (capped, capped))
 
 
 def secrets_of(order: Order, token: str = "") -> list[str]:
@@ -116,7 +118,7 @@ def secrets_of(order: Order, token: str = "") -> list[str]:
         if name:
             with Path(name).open("rb") as file:
                 lines = file.read(SECRET_CAP).decode("utf-8", "replace").splitlines()
-            found += [line.strip() for line in lines if len(line.strip()) >= SECRET_LEAST and "-----" not in line]
+            found += [line.strip() for line in lines if len(line.strip()) >= MIN_SECRET_LENGTH and "-----" not in line]
     return found
 
 

@@ -26,8 +26,8 @@ def local(tx: Tx, team: str = "") -> Person:
     Raises NotFound.
     """
     names = teams.names(tx)
-    who = Person("", "", "local", True, dict.fromkeys(names, "admin"), team_names=names, home=(teams.DEFAULT,))
-    return who.within(team) if team else who
+    person = Person("", "", "local", True, dict.fromkeys(names, "admin"), team_names=names, home=(teams.DEFAULT,))
+    return person.within(team) if team else person
 
 
 def reach(person: Person) -> Collection[str] | None:
@@ -35,14 +35,14 @@ def reach(person: Person) -> Collection[str] | None:
     person.allow("admin")
     if person.is_admin:
         return None
-    if not (mine := person.teams_as("admin")):
+    if not (own := person.teams_as("admin")):
         raise Forbidden("This needs the role 'admin'.")
-    return mine
+    return own
 
 
 def visible(tx: Tx, person: Person, user_id: str) -> User:
     """Return an account that a person may change. Raises NotFound, Forbidden."""
-    found = store.one(tx, user_id, reach(person))
+    found = store.get_locked(tx, user_id, reach(person))
     if found is None:
         raise NotFound(f"There is no account '{user_id[:64]}'.")
     return found
@@ -51,10 +51,10 @@ def visible(tx: Tx, person: Person, user_id: str) -> User:
 def add(tx: Tx, person: Person, request: wire.UserRequest, hashed: str, now: datetime) -> User:
     """Create an account. Raises Forbidden, NotFound, ValidationFailed, Conflict."""
     reach(person)
-    demand_present_rights(tx, person)
+    require_current_rights(tx, person)
     named = request.team_id or person.chosen
     if request.role == "admin" and not named:
-        _demand_installation(person)
+        _require_installation_admin(person)
         return people.add(tx, request.email, request.role, hashed, now, name=request.name)
     team_id = person.team_for("admin", named=named)
     return people.add(tx, request.email, request.role, hashed, now, team_id=team_id, name=request.name)
@@ -66,7 +66,7 @@ def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: 
     Raises Conflict for a change to one's own role, and for one that leaves the installation without an admin.
     """
     before = visible(tx, person, user_id)
-    demand_present_rights(tx, person)
+    require_current_rights(tx, person)
     roles = teams.roles_of(tx, before.id)
     if request.role is not None:
         _give_role(tx, person, before, request.role, request.team_id or person.chosen, now)
@@ -88,7 +88,7 @@ def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetim
     if user is None:
         raise NotFound(f"There is no account '{user_id[:64]}'.")
     if user.id != person.id:
-        demand_present_rights(tx, person)
+        require_current_rights(tx, person)
     store.change(tx, user.id, password_hash=hashed, sessions_since=micros(now), updated_at=micros(now))
     audit.note(tx, "user.password", user.id, now, email=user.email)
     return user
@@ -97,7 +97,7 @@ def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetim
 def remove(tx: Tx, person: Person, user_id: str, now: datetime) -> User:
     """Delete an account and revoke its tokens for automation. Raises NotFound, Forbidden, Conflict."""
     user = visible(tx, person, user_id)
-    demand_present_rights(tx, person)
+    require_current_rights(tx, person)
     spare_admins(tx, person, user, "remove")
     tokens.revoke_owned(tx, user.id, micros(now))
     teams.leave_all(tx, user.id)
@@ -124,7 +124,7 @@ def to_response(tx: Tx, user: User) -> wire.User:
 def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: datetime) -> None:
     whole = role == "admin" and not named
     if whole or user.is_admin:
-        _demand_installation(person)
+        _require_installation_admin(person)
     roles = teams.roles_of(tx, user.id)
     where = person.team_for("admin", named=named) if named else _only_team(roles)
     if (user.is_admin, roles.get(where)) == (whole, role):
@@ -144,12 +144,12 @@ def _only_team(roles: Collection[str]) -> str:
     return next(iter(roles), teams.DEFAULT)
 
 
-def _demand_installation(person: Person) -> None:
+def _require_installation_admin(person: Person) -> None:
     if not person.is_admin:
         raise Forbidden("Only an admin of the installation may do that. To make an admin of one team, name the team.")
 
 
-def demand_present_rights(tx: Tx, person: Person) -> None:
+def require_current_rights(tx: Tx, person: Person) -> None:
     """Raise Forbidden if the person has lost the rights that the session cache still has."""
     if not person.id:
         return
@@ -162,9 +162,9 @@ def demand_present_rights(tx: Tx, person: Person) -> None:
         raise Forbidden("Your role was changed and does not allow this any more.")
 
 
-def spare_admins(tx: Tx, person: Person, user: User, what: str) -> None:
+def spare_admins(tx: Tx, person: Person, user: User, action: str) -> None:
     """Raise Conflict for one's own account, and for the only admin of the installation."""
     if user.id == person.id:
-        raise Conflict(f"You cannot {what} your own account; another admin can.")
+        raise Conflict(f"You cannot {action} your own account; another admin can.")
     if user.is_admin and not user.disabled and store.open_admins(tx) == [user.id]:
         raise Conflict(f"{user.email} is the only admin of the installation; add another admin first.")

@@ -40,44 +40,44 @@ def is_silent(agent: Agent | None, now: datetime) -> bool:
     return agent is None or agent.status == "revoked" or health(agent.last_seen, now) in {"offline", "unknown"}
 
 
-def seen_by(tx: Tx, who: Principal, agent_id: str) -> Agent:
+def seen_by(tx: Tx, caller: Principal, agent_id: str) -> Agent:
     """Return an agent of the person's teams, or the requesting agent itself. Raises NotFound or Forbidden."""
-    if isinstance(who, HostAgent) and who.id != agent_id:
+    if isinstance(caller, HostAgent) and caller.id != agent_id:
         raise Forbidden("An agent may only read its own status.")
-    found = store.get(tx, agent_id, who.teams)
+    found = store.get(tx, agent_id, caller.teams)
     if found is None:
         raise NotFound(f"There is no agent '{agent_id}'.")
     return found
 
 
-def demand_present_team(tx: Tx, who: HostAgent) -> None:
+def require_current_team(tx: Tx, caller: HostAgent) -> None:
     """Raise Unavailable if the agent was moved to another team, which the session cache does not have yet."""
-    found = store.find(tx, who.id)
-    if found is not None and found.team_id != who.team_id:
+    found = store.find(tx, caller.id)
+    if found is not None and found.team_id != caller.team_id:
         raise Unavailable("This agent was moved to another team a moment ago; send the request again.")
 
 
-def revoke(tx: Tx, who: Person, agent_id: str, now: datetime) -> Agent:
+def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     """Revoke an agent and all its tokens; idempotent. Raises NotFound or Forbidden."""
-    agent = seen_by(tx, who, agent_id)
-    who.require(agent.team_id, "operator", "enrol")
+    agent = seen_by(tx, person, agent_id)
+    person.require(agent.team_id, "operator", "enrol")
     if agent.status != "revoked":
         store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
         enrollments.revoke_families(tx, agent.id, micros(now))
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
         duplicates.forget(tx, agent.id)
-        data_handover.hand_over(tx, seen_by(tx, who, agent_id), micros(now))
-    return seen_by(tx, who, agent_id)
+        data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
+    return seen_by(tx, person, agent_id)
 
 
 def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:
     """Return, by agent id, which of these agents share their identity with another machine."""
-    return duplicates.some(tx, [agent.id for agent in found], micros(now))
+    return duplicates.get_many(tx, [agent.id for agent in found], micros(now))
 
 
 def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
     """Return, by agent id, the sections of Proxmox VE that agents cannot read, with the reason."""
-    lines = facts.whole(tx, [agent.id for agent in found], FIRST)
+    lines = facts.section_failures(tx, [agent.id for agent in found], FIRST)
     return {
         agent_id: [
             UnreadSection(section=fact.section, state=fact.state, privilege=fact.privilege, reason=fact.reason)

@@ -31,29 +31,29 @@ class Recorded:
     forbidden: dict[str, int] = field(default_factory=dict)
 
 
-_NOTED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
+_RECORDED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
 
 
 @contextmanager
 def recording() -> Iterator[Recorded]:
     """Record which agents the enclosed steps depend on; outside this context nothing is recorded."""
     noted = Recorded()
-    before = _NOTED.set(noted)
+    before = _RECORDED.set(noted)
     try:
         yield noted
     finally:
-        _NOTED.reset(before)
+        _RECORDED.reset(before)
 
 
 def note_order(agent_id: str) -> None:
     """Record that an order is placed for an agent."""
-    if (noted := _NOTED.get()) is not None:
+    if (noted := _RECORDED.get()) is not None:
         noted.ordered.add(agent_id)
 
 
 def note_forbidden(agent: Agent, reported_at: int) -> None:
     """Record that the policy reported at this time forbids an order, if the agent supports queries."""
-    if (noted := _NOTED.get()) is not None and QUESTIONS in agent.features:
+    if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
         noted.forbidden[agent.id] = reported_at
 
 
@@ -66,9 +66,9 @@ def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None
             events.log(tx, **row, payload={"about": about}, at=micros(now))
 
 
-def ask_for_rights(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
+def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
     """Ask agents that reported a missing privilege to read Proxmox VE again."""
-    ask(tx, facts.lacking(tx, agent_ids), "proxmox", now)
+    ask(tx, facts.agents_missing_rights(tx, agent_ids), "proxmox", now)
 
 
 def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:

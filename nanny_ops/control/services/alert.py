@@ -30,9 +30,9 @@ Targets = Mapping[str, Sequence[Candidate]]
 def find_targets(tx: Tx, person: Person) -> Targets:
     """Return the hosts and guests that a person may investigate, by each of their names. Raises Forbidden."""
     found: dict[str, list[Candidate]] = defaultdict(list)
-    everything = Select(kinds=["host", "lxc", "qemu"])
+    all_kinds = Select(kinds=["host", "lxc", "qemu"])
     for team_id in person.teams_for("operator", "patch"):
-        for target in selection.choose(tx, team_id, everything, Select(), start_stopped=True).targets:
+        for target in selection.choose(tx, team_id, all_kinds, Select(), start_stopped=True).targets:
             names = {target.name.lower(), target.name.lower().partition(".")[0]}
             if target.guest is not None:
                 names.add(str(target.guest.vmid))

@@ -29,26 +29,26 @@ def note(tx: Tx, action: str, resource: str, now: datetime, team_id: str = "", *
         events.notify_others(tx)
 
 
-def is_fresh(tx: Tx, who: Principal, action: str, resource: str, now: datetime) -> bool:
+def is_fresh(tx: Tx, caller: Principal, action: str, resource: str, now: datetime) -> bool:
     """Check whether this was logged within the last minutes, so that following an output does not fill the log."""
-    return store.is_noted(tx, action, resource, who.id, micros(now - READING))
+    return store.is_logged(tx, action, resource, caller.id, micros(now - READING))
 
 
-def caller(who: Principal | None, peer: str, request_id: str) -> Caller:
+def caller(principal: Principal | None, peer: str, request_id: str) -> Caller:
     """Return the caller of a request as the log names it."""
-    if isinstance(who, Person):
-        return Caller("person", who.id, who.email, who.token_id, peer, request_id)
-    if isinstance(who, HostAgent):
-        return Caller("agent", who.id, who.hostname, who.token_id, peer, request_id)
+    if isinstance(principal, Person):
+        return Caller("person", principal.id, principal.email, principal.token_id, peer, request_id)
+    if isinstance(principal, HostAgent):
+        return Caller("agent", principal.id, principal.hostname, principal.token_id, peer, request_id)
     return Caller("nobody", peer=peer, request_id=request_id)
 
 
-def visible_entries(person: Person, **narrower: Any) -> Filter:
+def visible_entries(person: Person, **filters: Any) -> Filter:
     """Return the filter for a person: their teams, or everything for admins of the installation. Raises Forbidden."""
     teams = person.teams_as("admin")
     if not person.is_admin and not teams:
         raise Forbidden("This needs the role 'admin'.")
-    return Filter(teams=None if person.is_admin and not person.chosen else teams, **narrower)
+    return Filter(teams=None if person.is_admin and not person.chosen else teams, **filters)
 
 
 async def lines(database: Database, rows: Filter) -> AsyncIterator[str]:

@@ -110,7 +110,7 @@ class Availability:
         """Count a target as down, since an order was placed for it."""
         self._busy[place] = step
 
-    def why_down(self, machine: Candidate) -> str:
+    def down_reason(self, machine: Candidate) -> str:
         """Return the state of a target that is not known to run; empty if it runs."""
         if machine.guest is None:
             return "silent" if is_silent(machine.agent, self._now) else ""
@@ -135,11 +135,11 @@ class Availability:
         """Return why a host cannot be rebooted without the loss of a service or of quorum; None for a guest."""
         if machine.guest is not None:
             return None
-        if both := self.two_of_a_service(self._affected(machine, "reboot")):
+        if both := self.find_service_pair(self._affected(machine, "reboot")):
             return Obstacle("permanent", f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
         return self._quorum_obstacle(machine)
 
-    def two_of_a_service(self, machines: Sequence[Candidate]) -> str:
+    def find_service_pair(self, machines: Sequence[Candidate]) -> str:
         """Name two of these that are members of one service, as "a and b of service-web"; empty if none are."""
         first: dict[str, Candidate] = {}
         for member in machines:
@@ -150,13 +150,13 @@ class Availability:
 
     def service_obstacle(self, machine: Candidate, excused: Sequence[Place] = ()) -> Obstacle | None:
         """Return which other member of a running target's services is down, apart from the ``excused`` ones."""
-        for service in () if self.why_down(machine) == "stopped" else self.services(machine):
+        for service in () if self.down_reason(machine) == "stopped" else self.services(machine):
             for other in self._members_of(machine.place[0], service):
                 if other.place == machine.place or other.place in excused:
                     continue
                 if self._is_busy(other):
                     return Obstacle("busy", f"Another member of {service} is being patched or rebooted.")
-                if state := self.why_down(other) or ("broken" if other.place in self._broken else ""):
+                if state := self.down_reason(other) or ("broken" if other.place in self._broken else ""):
                     return Obstacle("fault", f"{other.name}, another member of {service}, is {state}.")
         return None
 
@@ -188,8 +188,8 @@ class Availability:
     def _affected(self, machine: Candidate, step: str) -> list[Candidate]:
         if machine.guest is not None or step != "reboot":
             return [machine]
-        here = (other for other in self.scope(machine.place[0]).machines.values() if other.node == machine.node)
-        return [other for other in here if self.why_down(other) != "stopped" or other.place in self._busy]
+        in_scope = (other for other in self.scope(machine.place[0]).machines.values() if other.node == machine.node)
+        return [other for other in in_scope if self.down_reason(other) != "stopped" or other.place in self._busy]
 
     def _is_busy(self, machine: Candidate) -> bool:
         host = (machine.place[0], f"host:{machine.agent.id}" if machine.agent else "")
@@ -228,17 +228,21 @@ class Availability:
         return found
 
     @cached_property
-    def _unsettled(self) -> list[Target]:
-        return store.unsettled(self._tx, self._team_id)
+    def _busy_in_rollouts(self) -> list[Target]:
+        return store.busy_in_rollouts(self._tx, self._team_id)
 
     @cached_property
     def _busy(self) -> dict[Place, str]:
-        placed = {target.place: target.step for target in self._unsettled if self._placed and target.state != "failed"}
-        return {**placed, **store.changing(self._tx, self._team_id, micros(self._now))}
+        placed = {
+            target.place: target.step for target in self._busy_in_rollouts if self._placed and target.state != "failed"
+        }
+        return {**placed, **store.targets_in_change(self._tx, self._team_id, micros(self._now))}
 
     @cached_property
     def _broken(self) -> set[Place]:
-        return {target.place for target in self._unsettled if target.state == "failed" and target.outcome in DOWN}
+        return {
+            target.place for target in self._busy_in_rollouts if target.state == "failed" and target.outcome in DOWN
+        }
 
     @cached_property
     def _in_maintenance(self) -> set[str]:

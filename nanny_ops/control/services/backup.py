@@ -26,7 +26,7 @@ MANIFEST, DATA = "manifest.json", "data/"
 #: Member of the tar that is the database.
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
 #: Other content of the data directory that is backed up: keys, and outputs of scripts.
-KEPT = ("secret.key", "signing.key", "results")
+INCLUDED = ("secret.key", "signing.key", "results")
 NAME = re.compile(r"nanny-ops-\d{8}T\d{6}Z\.tar\.gz")
 #: Compression level: most of the gain for little time.
 COMPRESSION = 3
@@ -116,7 +116,7 @@ def surplus(directory: Path, keep: int) -> list[Path]:
 
 
 def _members(data_dir: Path) -> Iterator[tuple[str, Path]]:
-    for name in KEPT:
+    for name in INCLUDED:
         path = data_dir / name
         for file in [path] if path.is_file() else _files_below(path):
             if file.is_file() and not file.is_symlink():
@@ -138,7 +138,7 @@ def _add(tar: tarfile.TarFile, name: str, file: Path) -> str:
     with file.open("rb") as source:
         member = tar.gettarinfo(arcname=name, fileobj=source)
         member.mode, member.uid, member.gid, member.uname, member.gname = 0o600, 0, 0, "", ""
-        counted = _Counted(source)
+        counted = _HashingReader(source)
         tar.addfile(member, counted)
     return counted.digest.hexdigest()
 
@@ -149,7 +149,7 @@ def _add_text(tar: tarfile.TarFile, name: str, text: str) -> None:
     tar.addfile(member, io.BytesIO(content))
 
 
-class _Counted(io.BufferedReader):
+class _HashingReader(io.BufferedReader):
     """A file that hashes what is read from it."""
 
     def __init__(self, source: io.BufferedReader) -> None:

@@ -73,21 +73,21 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[store.Breaker]:
     return found
 
 
-def why_wait(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: datetime) -> str:
+def wait_reason(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: datetime) -> str:
     """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
     row = store.get(tx, operation.agent_id) if operation.batch_id else None
     if row is None or row.failures < rest.failures:
         return ""
     until = from_micros(row.failed_at) + rest.pause
-    why = f"Its node failed {row.failures} times in a row, last with {row.reason}"
+    reason = f"Its node failed {row.failures} times in a row, last with {row.reason}"
     if now < until:
-        return f"{why}; it is paused until {stamp(until)}, unless a user resumes it."
-    return f"{why}; another order is tried there first." if busy else ""
+        return f"{reason}; it is paused until {stamp(until)}, unless a user resumes it."
+    return f"{reason}; another order is tried there first." if busy else ""
 
 
 def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, Resting]:
     """Return, by agent, the reason for each of these agents' nodes that is paused or being retried."""
-    found = store.some(tx, ids)
+    found = store.get_many(tx, ids)
     return {
         key: Resting(
             failures=row.failures,
@@ -121,7 +121,7 @@ def _close(tx: Tx, row: store.Breaker, now: datetime, *, by: str) -> None:
 
 
 def _emit(tx: Tx, row: store.Breaker, kind: str, now: datetime, **detail: Any) -> None:
-    agent = agents.some(tx, [row.agent_id])[row.agent_id]
+    agent = agents.get_many(tx, [row.agent_id])[row.agent_id]
     name = agent.hostname.partition(".")[0]
     scope = agent.cluster_pk or agent.id
     cluster = inventory.cluster_name(tx, scope)

@@ -24,7 +24,7 @@ DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d
 VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
 #: Seconds until a waiting order retries: for the first in the queue, for each further position, and at most. The
 #: maximum must be shorter than the time for which an order keeps its position.
-FIRST, EACH, LAST = 15, 3, 120
+BASE_DELAY, DELAY_PER_ORDER, MAX_DELAY = 15, 3, 120
 #: Waiting orders that are notified at once of free capacity.
 NEXT = 4
 
@@ -54,7 +54,7 @@ class Wait:
     bound: str
 
 
-def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_since: int) -> Wait | None:
+def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
     """Return why a patch must wait although its target is free; None if it may begin.
 
     On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
@@ -64,16 +64,16 @@ def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_sinc
     at, scope = micros(now), store.scope_of(tx, operation.agent_id)
     targets.lock_target(tx, scope, "capacity")
     running = [order for order in store.running(tx, scope, at) if order.id != operation.id]
-    here = [order for order in running if order.agent_id == operation.agent_id]
-    if why := breaker.why_wait(tx, operation, bounds.rest, bool(here), now):
-        return Wait(why, LAST, "rest")
-    older = _older(tx, operation, running, store.asking(tx, scope, at, asked_since), bounds, now)
+    on_node = [order for order in running if order.agent_id == operation.agent_id]
+    if reason := breaker.wait_reason(tx, operation, bounds.rest, bool(on_node), now):
+        return Wait(reason, MAX_DELAY, "rest")
+    older = _older(tx, operation, running, store.list_queued(tx, scope, at, queued_since), bounds, now)
     return (
         _full(
             "node",
             "on this node",
             bounds.node,
-            here,
+            on_node,
             [order for order in older if order.agent_id == operation.agent_id],
         )
         or _full("cluster", "in this cluster", bounds.cluster, running, older)
@@ -81,31 +81,31 @@ def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, asked_sinc
     )
 
 
-def next_waiting(tx: Tx, ended: Operation, now: datetime, asked_since: int) -> list[Operation]:
+def next_waiting(tx: Tx, ended: Operation, now: datetime, queued_since: int) -> list[Operation]:
     """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
     if ended.kind != "patch":
         return []
     scope, at = store.scope_of(tx, ended.agent_id), micros(now)
     taken = {_place(order) for order in store.running(tx, scope, at)}
-    return [order for order in store.asking(tx, scope, at, asked_since) if _place(order) not in taken][:NEXT]
+    return [order for order in store.list_queued(tx, scope, at, queued_since) if _place(order) not in taken][:NEXT]
 
 
 def _older(
     tx: Tx,
     operation: Operation,
     running: Sequence[Operation],
-    asking: Sequence[Operation],
+    queued: Sequence[Operation],
     bounds: Bounds,
     now: datetime,
 ) -> list[Operation]:
     """Return the older waiting orders that could start."""
     taken = {_place(order) for order in running}
     found, resting = [], {}
-    for order in asking:
+    for order in queued:
         if _age(order) >= _age(operation) or order.id == operation.id or _place(order) in taken:
             continue
         if order.batch_id and order.agent_id not in resting:
-            resting[order.agent_id] = bool(breaker.why_wait(tx, order, bounds.rest, True, now))
+            resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
         if not (order.batch_id and resting[order.agent_id]):
             found.append(order)
             taken.add(_place(order))
@@ -117,8 +117,8 @@ def _full(name: str, where: str, bound: int, running: Sequence[Operation], older
     if ahead < 0:
         return None
     behind = f", and {len(older)} that wait came earlier" if older else ""
-    why = f"{len(running)} patches run {where}{behind}; {bound} may run at once."
-    return Wait(why, min(LAST, FIRST + EACH * ahead), name)
+    reason = f"{len(running)} patches run {where}{behind}; {bound} may run at once."
+    return Wait(reason, min(MAX_DELAY, BASE_DELAY + DELAY_PER_ORDER * ahead), name)
 
 
 def _storages(
@@ -133,9 +133,9 @@ def _storages(
     shared = {(item.node, item.name): item.shared for item in storage.of_scope(tx, scope).values()}
     used = {order.id: _used(order, bodies, shared) for order in (operation, *others)}
     for place in sorted(used[operation.id]):
-        now_on = [order for order in running if place in used.get(order.id, ())]
+        in_group = [order for order in running if place in used.get(order.id, ())]
         first = [order for order in older if place in used.get(order.id, ())]
-        if found := _full("storage", f"on guests of the storage {place[1]}", bound, now_on, first):
+        if found := _full("storage", f"on guests of the storage {place[1]}", bound, in_group, first):
             return found
     return None
 

@@ -24,11 +24,11 @@ from nanny_ops.protocol import text_file
 from nanny_ops.protocol.clock import stamp
 
 #: Agents keep trusting the authority; the server certificate is renewed a month before it expires.
-AUTHORITY_LIFE, LIFE, MARGIN = timedelta(days=3650), timedelta(days=397), timedelta(days=30)
+AUTHORITY_LIFETIME, LIFETIME, MARGIN = timedelta(days=3650), timedelta(days=397), timedelta(days=30)
 #: Clocks of machines differ.
 SKEW = timedelta(hours=1)
 #: Of a subject's name (X.520, ub-common-name).
-LONGEST_NAME = 64
+MAX_NAME_LENGTH = 64
 AUTHORITY_NAME = "nanny-ops authority"
 
 
@@ -44,7 +44,7 @@ def make_authority(now: datetime) -> Pair:
     """Create an authority that may sign server certificates, but no further authorities."""
     key = ec.generate_private_key(ec.SECP256R1())
     built = (
-        _builder(_named(AUTHORITY_NAME), _named(AUTHORITY_NAME), key, now, AUTHORITY_LIFE)
+        _builder(_named(AUTHORITY_NAME), _named(AUTHORITY_NAME), key, now, AUTHORITY_LIFETIME)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_usage(signs_others=True), critical=True)
     )
@@ -60,7 +60,7 @@ def issue(authority: Pair, names: Collection[str], now: datetime) -> Pair:
         raise ValidationFailed("A certificate needs at least one name or address.")
     known_by = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     built = (
-        _builder(_named(next(iter(names))[:LONGEST_NAME]), issuer.subject, key, now, LIFE)
+        _builder(_named(next(iter(names))[:MAX_NAME_LENGTH]), issuer.subject, key, now, LIFETIME)
         .add_extension(x509.SubjectAlternativeName(wanted), critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_usage(signs_others=False), critical=True)
@@ -107,13 +107,13 @@ def describe(certificate: bytes) -> dict[str, object]:
 
 def matches(pair: Pair) -> bool:
     """Check whether a private key of any type belongs to its certificate. Raises SettingsError."""
-    public, theirs = (_readable(pair).public_key(), _load(pair.certificate).public_key())
+    public, other = (_readable(pair).public_key(), _load(pair.certificate).public_key())
     form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    return public.public_bytes(*form) == theirs.public_bytes(*form)
+    return public.public_bytes(*form) == other.public_bytes(*form)
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, now: datetime, life: timedelta
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, now: datetime, lifetime: timedelta
 ) -> x509.CertificateBuilder:
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     return (
@@ -123,7 +123,7 @@ def _builder(
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - SKEW)
-        .not_valid_after(now + life)
+        .not_valid_after(now + lifetime)
         .add_extension(own, critical=False)
     )
 

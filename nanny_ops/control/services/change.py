@@ -170,7 +170,7 @@ def of_guest(old: Any, new: Any, old_body: Mapping[str, Any], new_body: Mapping[
         found.append(("guest.template", {}))
     if (kind := of_status(old.status, new.status)) is not None:
         found.append((kind, {}))
-    return [about_guest(kind, new, **detail) for kind, detail in found]
+    return [for_guest(kind, new, **detail) for kind, detail in found]
 
 
 def of_status(old: str, new: str) -> str | None:
@@ -180,7 +180,7 @@ def of_status(old: str, new: str) -> str | None:
     return {"running": "guest.started", "stopped": "guest.stopped"}.get(new)
 
 
-def about_guest(kind: str, guest: Any, **detail: Any) -> Change:
+def for_guest(kind: str, guest: Any, **detail: Any) -> Change:
     """Return a change of a guest."""
     return Change(kind, f"{guest.kind}/{guest.vmid}", guest.id, guest.name, guest.node, detail)
 

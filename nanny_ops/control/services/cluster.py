@@ -16,7 +16,7 @@ from nanny_ops.control.store.proxmox import Cluster
 from nanny_ops.protocol.proxmox import ClusterReport
 
 
-def recognise(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collection[str] = ()) -> Cluster | None:
+def identify(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collection[str] = ()) -> Cluster | None:
     """Return the cluster of a report, None for a new one; ``members`` are its nodes, if reported.
 
     A new id of the cluster is stored, and a second row that was created for this id is merged into the first.

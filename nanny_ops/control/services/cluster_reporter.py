@@ -14,14 +14,14 @@ from nanny_ops.control.store.inventory import Reporter, Scope
 
 #: Seconds after which an agent counts as silent: two cycles of five minutes and some slack; longer where an agent's own
 #: cycles are longer, up to a bound.
-PATIENCE, LONGEST = 660, 3600
+MIN_TERM, MAX_TERM = 660, 3600
 SECOND = 1_000_000
 
 
 def until(last: Reporter | None, now: int) -> int:
     """Return when an agent that reports now will count as silent, based on its reporting interval, in microseconds."""
     pause = (now - last.heard_at) * 22 // 10 if last is not None else 0
-    return now + min(max(pause, PATIENCE * SECOND), LONGEST * SECOND)
+    return now + min(max(pause, MIN_TERM * SECOND), MAX_TERM * SECOND)
 
 
 def is_vacant(tx: Tx, scope: Scope, agent_id: str, now: int) -> bool:

@@ -23,7 +23,7 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.package_list import plain
 
 #: Investigations that one transaction indexes.
-AT_ONCE = 100
+BATCH_SIZE = 100
 _ONLY_VALUES = re.compile(r"(?:\{\w+\}|[ :;,()])*")
 ACRONYMS = frozenset({"aaaa", "cpu", "dns", "io", "mtu", "nic", "oom", "pve", "zfs"})
 
@@ -119,5 +119,5 @@ def _update(tx: Tx, team_id: str, now: datetime) -> None:
     incidents = rows["incidents"]
     for document_id in store.moved_investigations(tx, incidents):
         store.remove_documents(tx, incidents.id, id=document_id)
-    for order in store.unindexed_investigations(tx, incidents, SCHEDULE, AT_ONCE):
+    for order in store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
         corpus.index(tx, incidents.id, parse(incident(tx, order)), "investigation", order.updated_at, order.id)

@@ -33,7 +33,7 @@ class Parsed:
     chunks: list[Chunk]
 
 
-def words(text: str) -> list[str]:
+def tokenize(text: str) -> list[str]:
     """Return the runs of letters and digits, in lower case and without accents."""
     folded = _ACCENT.sub("", unicodedata.normalize("NFKD", text)).casefold()
     return [word[:MAX_WORD] for word in _WORD.findall(unicodedata.normalize("NFC", folded))]
@@ -41,13 +41,13 @@ def words(text: str) -> list[str]:
 
 def search_words(question: str) -> list[str]:
     """Return the distinct words of a question, without stop words unless it has no others."""
-    found = list(dict.fromkeys(words(question)))
+    found = list(dict.fromkeys(tokenize(question)))
     return ([word for word in found if not _STOP_WORD.fullmatch(word)] or found)[:MAX_WORDS]
 
 
 def slug(name: str) -> str:
     """Return a name in ``[a-z0-9_]``; a hash stands for what does not fit. Empty without a letter or digit."""
-    whole = "_".join(words(name))
+    whole = "_".join(tokenize(name))
     if whole.isascii() and len(whole) < MAX_WORD:
         return whole
     readable = "_".join(re.findall("[a-z0-9]+", whole))[:48]
@@ -62,8 +62,8 @@ def parse(content: str) -> Parsed:
     for number, (heading, body) in enumerate(sections, 1):
         above = f"{above[-CHUNK:]} {'' if heading == title else heading}"  # a heading without text counts for the next
         if body or number == len(sections):
-            labels, above = " ".join(words(f"{title} {above}")), ""
-            chunks += [Chunk(heading, part, labels, " ".join(words(part))) for part in _split(body or heading)]
+            labels, above = " ".join(tokenize(f"{title} {above}")), ""
+            chunks += [Chunk(heading, part, labels, " ".join(tokenize(part))) for part in _split(body or heading)]
     return Parsed(title, content, hashlib.sha256(content.encode()).hexdigest(), chunks)
 
 
@@ -76,7 +76,7 @@ def snippet(text: str, wanted: Sequence[str]) -> str:
     starts = [line.rfind(" ", max(0, place - 20), place) + 1 or place for place in range(0, len(line), SNIPPET // 3)]
 
     def matches(start: int) -> int:
-        part = " ".join(words(line[start : start + SNIPPET]))
+        part = " ".join(tokenize(line[start : start + SNIPPET]))
         return sum(word in part for word in (*stems, *wanted))
 
     best = max(starts, key=matches)

@@ -70,13 +70,13 @@ class CronRule:
         minute, hour, days, month, weekday = self._fields
         if days not in WEEKS or not weekday.isalnum():
             return ""
-        meant = f"{minute} {hour} * {month} {weekday}#{WEEKS.index(days) + 1}"
-        return f"{self._line!r} opens on each of these days and also on each such weekday; write '{meant}'."
+        expression = f"{minute} {hour} * {month} {weekday}#{WEEKS.index(days) + 1}"
+        return f"{self._line!r} opens on each of these days and also on each such weekday; write '{expression}'."
 
     def _suggest(self) -> str:
-        for fields, what in ((self._fields[1:6], "seconds"), (self._fields[:5], "a year or command")):
+        for fields, label in ((self._fields[1:6], "seconds"), (self._fields[:5], "a year or command")):
             if len(fields) == len(FIELDS) and _fires(fields):
-                return f"without {what}, write '{' '.join(fields)}'"
+                return f"without {label}, write '{' '.join(fields)}'"
         return "write '0 2 * * sat' for Saturdays at 02:00"
 
 

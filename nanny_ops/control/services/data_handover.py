@@ -51,30 +51,30 @@ def authority(body: Mapping[str, Any]) -> str:
     return str(found[0] or "") if found else ""
 
 
-def is_same_machine(former: Agent | None, theirs: Machine, ours: Machine, since: int, at: int) -> bool:
+def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: int, at: int) -> bool:
     """Check whether an agent replaces a former one whose node has the same name.
 
     A revoked agent is replaced unless it is known to be another machine. A silent one must have the same address or
     root CA. One that reported recently may be a second machine of that name: it must have been silent ``since`` the
     new agent came, with the same address and root CA; if the CA is unknown, it must have missed two readings.
     """
-    same_place = theirs.ip == ours.ip
-    same_ca = bool(ours.authority) and theirs.authority == ours.authority
-    other_ca = bool(ours.authority and theirs.authority) and not same_ca
+    same_place = other.ip == own.ip
+    same_ca = bool(own.authority) and other.authority == own.authority
+    other_ca = bool(own.authority and other.authority) and not same_ca
     if former is None or former.status == "revoked":
         return same_place or not other_ca
     last_seen = former.last_seen or 0
     if at - last_seen > OFFLINE_AFTER * SECOND:
         return same_place or same_ca
     is_quiet = same_ca or (not other_ca and at - last_seen >= QUIET * SECOND)
-    return bool(ours.ip) and same_place and last_seen <= since and is_quiet
+    return bool(own.ip) and same_place and last_seen <= since and is_quiet
 
 
-def take_over(tx: Tx, agent_id: str, team_id: str, ours: Machine, at: int) -> None:
+def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: int) -> None:
     """Move data of earlier identities of the same machine to an agent outside a cluster."""
-    for node in store.standalone_nodes(tx, team_id, ours.name, besides=agent_id):
+    for node in store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
         former = agents.find(tx, node.scope)
-        if is_same_machine(former, machine(node), ours, _last_active_at(tx, agent_id), at):
+        if is_same_machine(former, machine(node), own, _last_active_at(tx, agent_id), at):
             _move_packages(tx, former, agents.find(tx, agent_id))
             merge_scope(tx, node.scope, agent_id, None)
 
@@ -84,7 +84,7 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
 
     Agents that have reported since the new one came keep theirs.
     """
-    for last in inventory.reporters_on(tx, scope, node, besides=agent_id):
+    for last in inventory.reporters_on(tx, scope, node, except_agent=agent_id):
         former = agents.find(tx, last.agent_id)
         if former is not None and (
             former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
@@ -95,12 +95,12 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
 
 def hand_over(tx: Tx, former: Agent, at: int) -> None:
     """Move data of a revoked agent to the agent that its machine was enrolled as since, if there is one."""
-    for theirs in store.nodes_in(tx, former.id):
-        for node in store.standalone_nodes(tx, former.team_id, theirs.name, besides=former.id):
-            heir = agents.find(tx, node.scope)
-            living = heir is not None and heir.status != "revoked"
-            if living and is_same_machine(former, machine(theirs), machine(node), at, at):
-                _move_packages(tx, former, heir)
+    for other in store.nodes_in(tx, former.id):
+        for node in store.standalone_nodes(tx, former.team_id, other.name, except_agent=former.id):
+            successor = agents.find(tx, node.scope)
+            is_active = successor is not None and successor.status != "revoked"
+            if is_active and is_same_machine(former, machine(other), machine(node), at, at):
+                _move_packages(tx, former, successor)
                 merge_scope(tx, former.id, node.scope, None)
                 return
 
@@ -111,17 +111,17 @@ def _last_active_at(tx: Tx, agent_id: str) -> int:
     return max(agent.created_at if agent else 0, last.heard_at if last else 0)
 
 
-def _move_packages(tx: Tx, former: Agent | None, heir: Agent | None) -> None:
+def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> None:
     """Move package data to another agent, unless the two run on different machines.
 
     Package data of a revoked agent is not trusted and dropped; exceptions were added by users and are kept.
     """
-    if former is None or heir is None or _short(former.hostname) != _short(heir.hostname):
+    if former is None or successor is None or _short(former.hostname) != _short(successor.hostname):
         return
     if former.status != "revoked":
-        package.inherit(tx, former.id, heir.id)
-        upkeep.inherit(tx, former.id, heir.id)
-    package_exception.inherit(tx, former.id, heir.id)
+        package.inherit(tx, former.id, successor.id)
+        upkeep.inherit(tx, former.id, successor.id)
+    package_exception.inherit(tx, former.id, successor.id)
 
 
 def _short(hostname: str) -> str:

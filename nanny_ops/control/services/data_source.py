@@ -52,11 +52,11 @@ def sources_of(tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts:
     reporters = inventory.reporters_by_agent(tx, agent_ids)
     named = {name for resource in resources for name in all_names(resource)} if with_facts else set()
     return Sources(
-        agents=agents.some(tx, agent_ids),
+        agents=agents.get_many(tx, agent_ids),
         reporters=reporters,
         clusters=store.cluster_names(tx, pks),
         usage={row.agent_id: _usage(row.usage) for row in reporters.values() if row.usage is not None},
-        lines=facts.trouble(tx, agent_ids, named) if reporters and with_facts else {},
+        lines=facts.problem_states(tx, agent_ids, named) if reporters and with_facts else {},
         mute=_mute(tx, resources, now),
         now=now,
     )

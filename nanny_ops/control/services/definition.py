@@ -65,8 +65,10 @@ class Definitions(Generic[T]):
 
     def emit(self, tx: Tx, item: T, event: str, now: datetime, **detail: Any) -> None:
         """Log an event of the fleet."""
-        happened = change.Change(f"{self.noun}.{event}", f"{self.noun}/{item.id}", item.id, item.name, detail=detail)
-        change.emit(tx, change.Place(item.team_id, "", None, ""), [happened], micros(now))
+        change_event = change.Change(
+            f"{self.noun}.{event}", f"{self.noun}/{item.id}", item.id, item.name, detail=detail
+        )
+        change.emit(tx, change.Place(item.team_id, "", None, ""), [change_event], micros(now))
 
 
 def lock(tx: Tx, team_id: str) -> None:

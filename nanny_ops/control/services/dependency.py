@@ -48,15 +48,15 @@ class Checker:
         self._checked_at = 0.0
         self._lock = asyncio.Lock()
 
-    async def report(self, who: Person | None, now: datetime) -> DependencyReport:
+    async def report(self, person: Person | None, now: datetime) -> DependencyReport:
         """Return the state of every service, and for a person also that of their clusters."""
         database, remote = await asyncio.gather(check_database(self._database), self._check_remote(now.timestamp()))
         found = dict.fromkeys(("postgresql", "redis", "clickhouse", "openai_api", "oidc"), UNUSED) | remote
         found |= {"database": database, "postgresql": UNUSED if self._database.sqlite else database}
         if database.status != "healthy":
             return DependencyReport(found, "unhealthy")
-        if who is not None:
-            found |= await self._database.read(lambda tx: _clusters(tx, who, now))
+        if person is not None:
+            found |= await self._database.read(lambda tx: _clusters(tx, person, now))
         return DependencyReport(
             found, "healthy" if all(check.status == "healthy" for check in remote.values()) else "degraded"
         )
@@ -120,13 +120,13 @@ async def _list_models(model: ModelSettings) -> None:
     await remote_json.request(f"The provider of {model.model}", f"{base}/models", headers=headers, seconds=TIMEOUT)
 
 
-def _clusters(tx: Tx, who: Person, now: datetime) -> dict[str, Dependency]:
+def _clusters(tx: Tx, person: Person, now: datetime) -> dict[str, Dependency]:
     """Return each cluster's state as last reported: only agents talk to Proxmox VE."""
     from nanny_ops.control.services import fleet
 
     states: dict[str, Status] = {"quorate": "healthy", "no quorum": "degraded"}
     found: dict[str, Dependency] = {}
-    for row in fleet.clusters(tx, who, 500, 0, "", now).items:
+    for row in fleet.clusters(tx, person, 500, 0, "", now).items:
         name = f"proxmox/{row['cluster_name']}"
         detail = f"{row['status']}, reported {row['freshness_seconds']} s ago"
         found[f"{name}/{row['id']}" if name in found else name] = Dependency(

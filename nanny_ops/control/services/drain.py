@@ -31,12 +31,12 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
         if problem := spec_problem(request):
             raise ValidationFailed(problem)
         for vmid in (None, *(request.guests if request.action == "evacuate" else ())):
-            policy.demand(tx, agent, self.name, vmid, now)
+            policy.require_allowed(tx, agent, self.name, vmid, now)
         return Draft(target="host", spec=to_builtins(request))
 
-    def read_result(self, result: DrainResult, *, good: bool) -> dict[str, Any]:
+    def read_result(self, result: DrainResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the reading of a successful check."""
-        return {"reading": to_builtins(result.reading) if good else None}
+        return {"reading": to_builtins(result.reading) if succeeded else None}
 
 
 KIND = DrainKind()

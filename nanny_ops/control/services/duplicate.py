@@ -51,7 +51,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
     if agent is None or agent.status == "revoked":
         return
     until = None if reason == COPIED else micros(now + EXPIRY)
-    known = store.some(tx, [agent_id], micros(now)).get(agent_id)
+    known = store.get_many(tx, [agent_id], micros(now)).get(agent_id)
     if known is not None:
         if known.until is not None:
             store.put(tx, replace(known, until=until, reason=reason))

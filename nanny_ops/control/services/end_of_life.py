@@ -61,7 +61,7 @@ def get_status(system: System | None, today: date) -> EndOfLife:
         return EndOfLife("unknown")
     if system.id in ROLLING:
         return EndOfLife("rolling")
-    day = system.support_end if _DAY.fullmatch(system.support_end) else _tabled(system)
+    day = system.support_end if _DAY.fullmatch(system.support_end) else _find_release(system)
     try:
         end = date.fromisoformat(day)
     except ValueError:
@@ -71,7 +71,7 @@ def get_status(system: System | None, today: date) -> EndOfLife:
     return EndOfLife("ending" if end - today <= NOTICE else "supported", day)
 
 
-def _tabled(system: System) -> str:
+def _find_release(system: System) -> str:
     """Find a release by the longest prefix of its version: 3.22.1 is 3.22, and 9.4 is 9."""
     words = system.version.split(".")
     known = ENDS.get(system.id, {})

@@ -48,7 +48,7 @@ PENALTY = 5
 #: Days of silence after which a refresh token no longer works.
 REFRESH_DAYS = 90
 #: Fields in which the request that the user saw and the registration must agree, if both have a value.
-COMPARED = ("hostname", "all_ips")
+IDENTITY_FIELDS = ("hostname", "all_ips")
 
 
 @dataclass(frozen=True)
@@ -121,13 +121,13 @@ def register(tx: Tx, request: Register, peer: str, keyring: Keyring, now: dateti
         return Outcome(refusal=_polled(tx, code, request, peer, now))
     if refusal is not None:
         return Outcome(refusal=refusal)
-    if (strange := _differs(code, request)) is not None:
+    if (difference := _differs(code, request)) is not None:
         store.change_code(tx, code.device_hash, status="denied")
         return Outcome(
-            refusal=AccessDenied(f"{strange} differs from the request that was approved; start the enrolment again.")
+            refusal=AccessDenied(f"{difference} differs from the request that was approved; start the enrolment again.")
         )
     hostname = request.hostname or code.claims.get("hostname", "")
-    agent = _enrol(tx, request, now, team_id=code.team_id or "", hostname=hostname, enrolled_by=code.decided_by)
+    agent = _enroll(tx, request, now, team_id=code.team_id or "", hostname=hostname, enrolled_by=code.decided_by)
     store.change_code(tx, code.device_hash, status="used", agent_id=agent.id)
     return Outcome(_tokens(tx, keyring, _family(tx, agent, now), now))
 
@@ -145,7 +145,7 @@ def register_with_token(
     if agent is None:
         tokens.spend(tx, token, now)
         values = {"tags": token.tags, "attempt": attempt, "enrolled_by": token.id}
-        agent = _enrol(tx, request, now, team_id=token.team_id, hostname=request.hostname, **values)
+        agent = _enroll(tx, request, now, team_id=token.team_id, hostname=request.hostname, **values)
     elif agent.status == "revoked":
         raise AgentRevoked
     else:  # only the last response counts: a client that repeats has lost the earlier one
@@ -212,7 +212,9 @@ def _refusal(code: store.DeviceCode, now: datetime) -> Exception | None:
 def _polled(tx: Tx, code: store.DeviceCode, request: Register, peer: str, now: datetime) -> Exception:
     early = code.polled_at is not None and micros(now) - code.polled_at < code.poll_interval * 900_000  # 10 % jitter
     # Show the user the data of the poll if the first request had none.
-    fields = {name: getattr(request, name) for name in (*COMPARED, "platform", "version") if getattr(request, name)}
+    fields = {
+        name: getattr(request, name) for name in (*IDENTITY_FIELDS, "platform", "version") if getattr(request, name)
+    }
     store.change_code(
         tx,
         code.device_hash,
@@ -225,14 +227,14 @@ def _polled(tx: Tx, code: store.DeviceCode, request: Register, peer: str, now: d
 
 
 def _differs(code: store.DeviceCode, request: Register) -> str | None:
-    for name in COMPARED:
+    for name in IDENTITY_FIELDS:
         shown, claimed = code.claims.get(name), getattr(request, name)
         if shown and claimed and shown != claimed and sorted(shown) != sorted(claimed):
             return name
     return None
 
 
-def _enrol(tx: Tx, request: Register | RegisterWithToken, now: datetime, **values: Any) -> agents.Agent:
+def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **values: Any) -> agents.Agent:
     agent = agents.Agent(
         id=f"agent-{uuid.uuid4()}",
         platform=request.platform,

@@ -15,7 +15,7 @@ Place = tuple[str, str]
 DEFAULT_PATCH = {"apply": 600, "dry-run": 120}
 DEFAULT_GUEST_REBOOT, DEFAULT_HOST_REBOOT = 180, 600
 #: The estimate is the longest of the last few runs with a margin, and at least some seconds.
-LAST, MARGIN, SHORTEST = 5, 1.25, 30
+SAMPLE_SIZE, MARGIN, MIN_SECONDS = 5, 1.25, 30
 HISTORY = timedelta(days=180)
 
 
@@ -40,9 +40,9 @@ class Estimates:
 def load(tx: Tx, team_id: str, mode: str, now: datetime, agent_id: str = "") -> Estimates:
     """Read the history of a team's patches in a mode, and of its reboots; optionally of one agent only."""
     since = micros(now - HISTORY)
-    patches = store.longest(tx, team_id, "patch", mode, since, LAST, agent_id)
-    return Estimates(mode, patches, store.longest(tx, team_id, "reboot", "", since, LAST, agent_id))
+    patches = store.longest(tx, team_id, "patch", mode, since, SAMPLE_SIZE, agent_id)
+    return Estimates(mode, patches, store.longest(tx, team_id, "reboot", "", since, SAMPLE_SIZE, agent_id))
 
 
-def _seconds(took: int | None, default: int) -> int:
-    return default if took is None else max(SHORTEST, ceil(took * MARGIN / 1_000_000))
+def _seconds(duration: int | None, default: int) -> int:
+    return default if duration is None else max(MIN_SECONDS, ceil(duration * MARGIN / 1_000_000))

@@ -101,7 +101,7 @@ def _escape(text: str) -> str:
 
 def exposition(fleet: Fleet, resting: Collection[tuple[str, str]] = ()) -> bytes:
     """Return the metrics of a fleet; ``resting`` has nodes by scope and name."""
-    page, homes = Page(), Homes(fleet)
+    page, homes = Page(), ClusterLabels(fleet)
     for row in fleet.clusters:
         _cluster(page, row, homes.of(row))
     for row in fleet.nodes:
@@ -117,7 +117,7 @@ def exposition(fleet: Fleet, resting: Collection[tuple[str, str]] = ()) -> bytes
     return page.text()
 
 
-class Homes:
+class ClusterLabels:
     """Values of the label ``cluster``: the name of the cluster, or of the node outside clusters.
 
     Equal names get our id as suffix, since Prometheus rejects a page with two equal series.

@@ -33,9 +33,9 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 Measured = store.Node | store.Guest | storages_.Storage
 MeasuredNoun = Literal["guest", "node", "storage"]
 #: Maximum number of objects of one kind in a response to a monitoring system.
-MOST = 100_000
+MAX_ROWS = 100_000
 #: Maximum number of names listed in an error message.
-NAMED = 20
+MAX_NAMED = 20
 #: Prefixes of the sections that describe each kind of object.
 SECTIONS: dict[type, frozenset[str]] = {
     store.Cluster: frozenset({"cluster", "rights", "resources", "guests", "storages"}),
@@ -67,57 +67,57 @@ class Fleet:
     bodies: Mapping[str, Mapping[str, Any]]
 
 
-def clusters(tx: Tx, who: Person, limit: int, offset: int, name: str, now: datetime) -> Page:
+def clusters(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> Page:
     """List clusters."""
-    found, total = store.cluster_page(tx, who.teams, limit, offset, name)
+    found, total = store.cluster_page(tx, person.teams, limit, offset, name)
     return Page(_to_responses(tx, found, now), total)
 
 
-def nodes(tx: Tx, who: Person, limit: int, offset: int, cluster: str, name: str, now: datetime, **more: Any) -> Page:
+def nodes(tx: Tx, person: Person, limit: int, offset: int, cluster: str, name: str, now: datetime, **more: Any) -> Page:
     """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that does not exist."""
-    found, total = store.node_page(tx, who.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more)
+    found, total = store.node_page(tx, person.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more)
     if not total:
-        _demand_exists(tx, who, cluster)
+        _require_exists(tx, person, cluster)
     return Page(_to_responses(tx, found, now), total)
 
 
-def guests(tx: Tx, who: Person, limit: int, offset: int, wanted: store.GuestFilter, now: datetime) -> Page:
+def guests(tx: Tx, person: Person, limit: int, offset: int, wanted: store.GuestFilter, now: datetime) -> Page:
     """List guests. Raises NotFound for a cluster or node that does not exist."""
-    found, total = store.guest_page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = store.guest_page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
-        _demand_exists(tx, who, wanted.cluster, wanted.node)
+        _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
-def storages(tx: Tx, who: Person, limit: int, offset: int, wanted: storages_.StorageFilter, now: datetime) -> Page:
+def storages(tx: Tx, person: Person, limit: int, offset: int, wanted: storages_.StorageFilter, now: datetime) -> Page:
     """List storages. Raises NotFound for a cluster or node that does not exist."""
-    found, total = storages_.page(tx, who.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = storages_.page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
-        _demand_exists(tx, who, wanted.cluster, wanted.node)
+        _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
-def tasks(tx: Tx, who: Person, limit: int, offset: int, wanted: tasks_.TaskFilter, now: datetime) -> Page:
+def tasks(tx: Tx, person: Person, limit: int, offset: int, wanted: tasks_.TaskFilter, now: datetime) -> Page:
     """List tasks that failed. Raises NotFound for a cluster or node that does not exist."""
-    found, total = tasks_.page(tx, who.teams, limit, offset, wanted)
+    found, total = tasks_.page(tx, person.teams, limit, offset, wanted)
     if not total:
-        _demand_exists(tx, who, wanted.cluster, wanted.node)
+        _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
-def everything(tx: Tx, who: Person, cluster: str, now: datetime) -> Fleet:
+def list_for_export(tx: Tx, person: Person, cluster: str, now: datetime) -> Fleet:
     """Return the objects to export as metrics, for a person's teams or for one cluster, by its id or name.
 
     Raises NotFound.
     """
     wanted = store.GuestFilter(cluster=cluster)
-    found_clusters, _ = store.cluster_page(tx, who.teams, MOST, 0)
-    found_nodes, _ = store.node_page(tx, who.teams, MOST, 0, cluster=cluster, gone=False)
-    found_guests, _ = store.guest_page(tx, who.teams, MOST, 0, wanted)
-    found_storages, _ = storages_.page(tx, who.teams, MOST, 0, storages_.StorageFilter(cluster=cluster))
+    found_clusters, _ = store.cluster_page(tx, person.teams, MAX_ROWS, 0)
+    found_nodes, _ = store.node_page(tx, person.teams, MAX_ROWS, 0, cluster=cluster, gone=False)
+    found_guests, _ = store.guest_page(tx, person.teams, MAX_ROWS, 0, wanted)
+    found_storages, _ = storages_.page(tx, person.teams, MAX_ROWS, 0, storages_.StorageFilter(cluster=cluster))
     chosen = [item for item in found_clusters if cluster in {"", item.id, item.cluster_name}]
     if cluster and not chosen:
-        _demand_exists(tx, who, cluster)
+        _require_exists(tx, person, cluster)
     sources = sources_of(tx, [*chosen, *found_nodes, *found_guests, *found_storages], now, with_facts=False)
     return Fleet(
         clusters=_without_upkeep(chosen, sources),
@@ -128,39 +128,39 @@ def everything(tx: Tx, who: Person, cluster: str, now: datetime) -> Fleet:
     )
 
 
-def cluster(tx: Tx, who: Person, key: str, now: datetime) -> dict[str, Any]:
+def cluster(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one cluster with all reported details. Raises NotFound."""
-    return _detail(tx, store.cluster(tx, key, who.teams), "cluster", key, now)
+    return _detail(tx, store.cluster(tx, key, person.teams), "cluster", key, now)
 
 
-def node(tx: Tx, who: Person, key: str, now: datetime) -> dict[str, Any]:
+def node(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one node with all reported details. Raises NotFound."""
-    return _detail(tx, store.node(tx, key, who.teams), "node", key, now)
+    return _detail(tx, store.node(tx, key, person.teams), "node", key, now)
 
 
-def guest(tx: Tx, who: Person, key: str, now: datetime) -> dict[str, Any]:
+def guest(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one guest with all reported details. Raises NotFound."""
-    return _detail(tx, store.guest(tx, key, who.teams), "guest", key, now)
+    return _detail(tx, store.guest(tx, key, person.teams), "guest", key, now)
 
 
-def storage(tx: Tx, who: Person, key: str, now: datetime) -> dict[str, Any]:
+def storage(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one storage. Raises NotFound."""
-    return _detail(tx, storages_.find(tx, key, who.teams), "storage", key, now)
+    return _detail(tx, storages_.find(tx, key, person.teams), "storage", key, now)
 
 
-def task(tx: Tx, who: Person, key: str, now: datetime) -> dict[str, Any]:
+def task(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one task that failed, by our id or its UPID. Raises NotFound."""
-    return _detail(tx, tasks_.find(tx, key, who.teams), "task", key, now)
+    return _detail(tx, tasks_.find(tx, key, person.teams), "task", key, now)
 
 
-def measured(tx: Tx, who: Person, noun: MeasuredNoun, key: str) -> Measured:
+def measured(tx: Tx, person: Person, noun: MeasuredNoun, key: str) -> Measured:
     """Return an object whose usage is kept. Raises NotFound."""
     finders: dict[str, Callable[[Tx, str, Collection[str]], Measured | None]] = {
         "guest": store.guest,
         "node": store.node,
         "storage": storages_.find,
     }
-    found = finders[noun](tx, key, who.teams)
+    found = finders[noun](tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no {noun} '{key}'.")
     return found
@@ -178,12 +178,12 @@ def object_of(resource: Thing) -> str:
     return ""
 
 
-def _demand_exists(tx: Tx, who: Person, cluster: str, node: str = "") -> None:
+def _require_exists(tx: Tx, person: Person, cluster: str, node: str = "") -> None:
     """Raise NotFound if a list is empty because a filter names something that does not exist."""
     for noun, name in (("cluster", cluster), ("node", node)):
-        there = store.names(tx, who.teams, noun) if name else {}
-        if name and name not in there and name not in there.values():
-            listed = ", ".join(sorted(set(there.values()))[:NAMED]) or "none"
+        existing = store.names(tx, person.teams, noun) if name else {}
+        if name and name not in existing and name not in existing.values():
+            listed = ", ".join(sorted(set(existing.values()))[:MAX_NAMED]) or "none"
             raise NotFound(f"There is no {noun} '{name}'. There are: {listed}.")
 
 
@@ -197,7 +197,7 @@ def _detail(tx: Tx, resource: Thing | None, noun: str, key: str, now: datetime) 
 def _known(tx: Tx, resource: Thing, now: datetime) -> list[dict[str, Any]]:
     """Return the quality of each section; a fact about the object overrides one about the whole section."""
     scope = resource.id if isinstance(resource, store.Cluster) else resource.scope
-    lines = facts.about(tx, scope, resource.reported_by, all_names(resource), SECTIONS[type(resource)])
+    lines = facts.for_objects(tx, scope, resource.reported_by, all_names(resource), SECTIONS[type(resource)])
     foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, store.Guest) else None
     by_section: dict[str, facts.Fact] = {}
     for line in lines:
@@ -210,15 +210,15 @@ def _known(tx: Tx, resource: Thing, now: datetime) -> list[dict[str, Any]]:
     return [_fact(line, now) for line in by_section.values()]
 
 
-def _trouble(resource: Thing, lines: Mapping[tuple[str, str], Mapping[str, str]]) -> dict[str, int]:
+def _count_problems(resource: Thing, lines: Mapping[tuple[str, str], Mapping[str, str]]) -> dict[str, int]:
     """Count the sections whose data is not current, by state, including facts that apply to all objects."""
     found: dict[str, str] = {}
     for name in ("", *sorted(all_names(resource) - own_names(resource)), *sorted(own_names(resource))):
         found.update(lines.get((resource.reported_by, name), {}))
-    mine = SECTIONS[type(resource)]
+    own = SECTIONS[type(resource)]
     foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, store.Guest) else None
-    parts = [state for section, state in found.items() if section.partition(".")[0] in mine and section != foreign]
-    return dict(Counter(state for state in parts if state in facts.TROUBLE))
+    parts = [state for section, state in found.items() if section.partition(".")[0] in own and section != foreign]
+    return dict(Counter(state for state in parts if state in facts.PROBLEM_STATES))
 
 
 def _fact(line: facts.Fact, now: datetime) -> dict[str, Any]:
@@ -242,7 +242,7 @@ def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dic
 
 
 def _without_upkeep(resources: Sequence[Thing], sources: Sources) -> list[dict[str, Any]]:
-    return [{**_own(resource, sources), **source(resource, sources)} for resource in resources]
+    return [{**_task_row(resource, sources), **source(resource, sources)} for resource in resources]
 
 
 def _for_export(found: Sequence[store.Guest], sources: Sources) -> list[dict[str, Any]]:
@@ -268,7 +268,7 @@ def _for_export(found: Sequence[store.Guest], sources: Sources) -> list[dict[str
     ]
 
 
-def _own(resource: Thing, sources: Sources) -> dict[str, Any]:
+def _task_row(resource: Thing, sources: Sources) -> dict[str, Any]:
     match resource:
         case store.Cluster():
             return _cluster(resource, sources)
@@ -360,5 +360,5 @@ def _usage_and_quality(resource: store.Node | store.Guest, sources: Sources) -> 
     reading = reading_of(resource, object_of(resource), sources)
     return {
         "usage": None if reading is None else {key: value for key, value in reading.items() if value is not None},
-        "trouble": _trouble(resource, sources.lines),
+        "trouble": _count_problems(resource, sources.lines),
     }

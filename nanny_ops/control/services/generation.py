@@ -107,7 +107,7 @@ def admit(tx: Tx, person: Person, records: int) -> str:
     return team_id
 
 
-def own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[NannyError] = Forbidden) -> Operation:
+def get_own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[NannyError] = Forbidden) -> Operation:
     """Return a job of the person. Raises NotFound, and ``refusal`` for somebody else's."""
     order = orders.find(tx, job_id)
     if order is None or order.kind not in ([kind] if kind else store.KINDS):
@@ -119,7 +119,7 @@ def own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[Nanny
 
 def file_of(tx: Tx, person: Person, job_id: str, data_dir: Path) -> Path:
     """Return the file of a person's job. Raises NotFound, FileForbidden, FileMissing."""
-    order = own(tx, person, job_id, refusal=FileForbidden)
+    order = get_own(tx, person, job_id, refusal=FileForbidden)
     path = data_dir / store.relative_path(order)
     if order.status != Status.COMPLETED:
         raise FileMissing(f"The job has no file: its status is {order.status}.")
@@ -131,7 +131,7 @@ def file_of(tx: Tx, person: Person, job_id: str, data_dir: Path) -> Path:
 def discard(tx: Tx, person: Person, job_id: str, now: datetime) -> Operation:
     """Cancel a job if it is open, and mark its file as deleted. Raises NotFound, Forbidden."""
     person.allow("patch")
-    order = own(tx, person, job_id)
+    order = get_own(tx, person, job_id)
     if order.status in OPEN:
         order = jobs.cancel(tx, order, now)
     audit.note(tx, f"{order.kind}.remove", order.id, now, order.team_id)

@@ -18,7 +18,7 @@ from nanny_ops.control.store.upkeep import Upkeep
 
 UNKNOWN = "unknown"
 Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
-_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), upkeep.NOTHING, "unknown", "")
+_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), upkeep.NONE_PENDING, "unknown", "")
 
 
 class Entry(NamedTuple):
@@ -69,16 +69,16 @@ SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
 }
 
 
-def load(tx: Tx, who: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
+def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
     """Return all guests of a person's teams by VMID.
 
     Reading their updates doubles the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
     """
-    guests = selection.guest_summaries(tx, who.teams)
+    guests = selection.guest_summaries(tx, person.teams)
     mute = upkeep.unreported(tx, guests, now)
     assessed = upkeep.assess(tx, (), guests, mute, now) if rated else {}
-    checked = {} if rated else store.distributions(tx, who.teams)
-    clusters, systems = proxmox.names(tx, who.teams, "cluster"), selection.systems(tx, who.teams)
+    checked = {} if rated else store.distributions(tx, person.teams)
+    clusters, systems = proxmox.names(tx, person.teams, "cluster"), selection.systems(tx, person.teams)
     split_tags, entries = cache(lambda text: sorted(tags(text))), []
     for guest in guests:
         found = assessed.get(guest.id, _NOT_READ)

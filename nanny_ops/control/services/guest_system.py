@@ -22,7 +22,7 @@ def system_names(guest: Guest) -> list[str]:
     return [*([found] if found else []), guest.ostype or "other"]
 
 
-def why_unknown(tx: Tx, guest: Guest) -> str:
+def unknown_reason(tx: Tx, guest: Guest) -> str:
     """Explain why the system of a virtual machine is unknown, and what to do."""
     return f"The operating system of virtual machine {guest.vmid} is not known yet. {_reason(tx, guest)}"
 
@@ -50,6 +50,6 @@ def _reason(tx: Tx, guest: Guest) -> str:
 def _line(tx: Tx, guest: Guest) -> facts.Fact | None:
     """Return the fact about the guest agent; one for this guest takes precedence over one for all guests."""
     name = f"{guest.kind}/{guest.vmid}"
-    lines = facts.about(tx, guest.scope, guest.reported_by, [name], {"guest"})
+    lines = facts.for_objects(tx, guest.scope, guest.reported_by, [name], {"guest"})
     found = [line for line in lines if line.section == SECTION]
     return next((item for item in found if item.object), found[0] if found else None)

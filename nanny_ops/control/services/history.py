@@ -17,7 +17,7 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 Resolution = Literal["raw", "5min", "1h", "1d"]
 WIDTHS: dict[str, int] = {"5min": SLOT, "1h": HOUR, "1d": DAY}
 #: Default period of each resolution, in microseconds.
-USUAL: dict[str, int] = {"raw": 2 * HOUR, "5min": DAY, "1h": 7 * DAY, "1d": 90 * DAY}
+DEFAULT_SPANS: dict[str, int] = {"raw": 2 * HOUR, "5min": DAY, "1h": 7 * DAY, "1d": 90 * DAY}
 #: Maximum number of points in a response, and of raw readings read for it.
 POINTS, READINGS = 2000, 20_000
 #: Days that slots are kept.
@@ -42,7 +42,7 @@ def parse_query(
     """Build a query. Raises ValidationFailed for an invalid period."""
     first, last = between(since, until)
     end = min(last if last is not None else micros(now), micros(now))
-    begin = first if first is not None else end - USUAL[resolution]
+    begin = first if first is not None else end - DEFAULT_SPANS[resolution]
     if begin >= end:
         raise ValidationFailed("since must be before 'until' and in the past.", field="since")
     # Before the guest was created, another one may have had its VMID.
@@ -50,44 +50,44 @@ def parse_query(
     return HistoryQuery(resource.scope, fleet.object_of(resource), resource.team_id, begin, end, resolution)
 
 
-def read(tx: Tx, what: HistoryQuery) -> dict[str, Any]:
+def read(tx: Tx, query: HistoryQuery) -> dict[str, Any]:
     """Return the newest points of a period, oldest first; ``truncated`` is true if earlier ones were omitted."""
-    points = list(_raw(tx, what) if what.resolution == "raw" else _rolled(tx, what))
+    points = list(_raw(tx, query) if query.resolution == "raw" else _rollup_slots(tx, query))
     shown = points[-POINTS:]
     return {
-        "object": what.key,
-        "resolution": what.resolution,
-        "since": stamp_micros(what.since),
-        "until": stamp_micros(what.until),
+        "object": query.key,
+        "resolution": query.resolution,
+        "since": stamp_micros(query.since),
+        "until": stamp_micros(query.until),
         "truncated": len(points) > POINTS,
         "points": [{"at": stamp_micros(at), **_shown(values)} for at, values in shown],
     }
 
 
-def _raw(tx: Tx, what: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float | None]]]:
+def _raw(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float | None]]]:
     before: rollup.Point | None = None
-    for at, reading in _readings(tx, what, what.since - rollup.FURTHEST):
-        if at >= what.since:
+    for at, reading in _readings(tx, query, query.since - rollup.MAX_GAP):
+        if at >= query.since:
             yield at, {**reading, **rollup.rates(before, (at, reading))}
         before = (at, reading)
 
 
-def _readings(tx: Tx, what: HistoryQuery, since: int) -> list[rollup.Point]:
+def _readings(tx: Tx, query: HistoryQuery, since: int) -> list[rollup.Point]:
     """Return an object's raw readings, oldest first."""
     found: list[rollup.Point] = []
-    for row in store.between(tx, what.scope, (what.team_id,), since, what.until, READINGS):
+    for row in store.between(tx, query.scope, (query.team_id,), since, query.until, READINGS):
         readings = series.unpack(row.body)
-        if what.key in readings.keys:
-            found.append((row.at, readings.at(readings.keys.index(what.key))))
+        if query.key in readings.keys:
+            found.append((row.at, readings.at(readings.keys.index(query.key))))
     return sorted(found, key=lambda point: point[0])
 
 
-def _rolled(tx: Tx, what: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
+def _rollup_slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
     """Yield slots of the requested width; readings that are not rolled up yet are aggregated on the fly."""
-    width = WIDTHS[what.resolution]
+    width = WIDTHS[query.resolution]
     gathered: list[Mapping[str, float]] = []
     current = 0
-    for at, values in _slots(tx, what):
+    for at, values in _slots(tx, query):
         start = at - at % width
         if gathered and start != current:
             yield current, _joined(gathered)
@@ -98,20 +98,20 @@ def _rolled(tx: Tx, what: HistoryQuery) -> Iterator[tuple[int, Mapping[str, floa
         yield current, _joined(gathered)
 
 
-def _slots(tx: Tx, what: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
-    since = what.since - what.since % WIDTHS[what.resolution]
-    progress = store.progress(tx, what.scope)
+def _slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
+    since = query.since - query.since % WIDTHS[query.resolution]
+    progress = store.progress(tx, query.scope)
     done = progress.done_until if progress is not None else since
-    days = store.days_of(tx, what.scope, (what.team_id,), what.key, since // DAY, what.until // DAY)
+    days = store.days_of(tx, query.scope, (query.team_id,), query.key, since // DAY, query.until // DAY)
     for day, body in sorted(days.items()):
         stored = series.unpack(body)
         for slot in range(SLOTS):
             at = day * DAY + slot * SLOT
-            if since <= at < min(what.until, done) and (values := rollup.point_of(stored, slot)):
+            if since <= at < min(query.until, done) and (values := rollup.point_of(stored, slot)):
                 yield at, values
     fresh = max(since, done)
-    if fresh < what.until:
-        yield from rollup.slots(_readings(tx, what, fresh - rollup.FURTHEST), fresh, what.until)
+    if fresh < query.until:
+        yield from rollup.slots(_readings(tx, query, fresh - rollup.MAX_GAP), fresh, query.until)
 
 
 def _joined(parts: list[Mapping[str, float]]) -> Mapping[str, float]:

@@ -20,7 +20,7 @@ from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package_exception import Held, Tagged
+from nanny_ops.control.store.package_exception import HeldPackage, TaggedGuest
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch_order import Hold, HoldScope
@@ -29,12 +29,12 @@ from nanny_ops.protocol.patch_order import Hold, HoldScope
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
 
 
-def of(rows: Collection[Held], agent: Agent, guest: Tagged | None, target: str) -> list[Hold]:
+def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
     """Return the holds of one target, one per package, with the reason of the narrowest exception."""
-    mine = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
+    own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
     objects = {
         "fleet": {""},
-        "group": mine,
+        "group": own,
         "host": {agent.id} if target == "host" else set(),
         "guest": {guest.id} if guest is not None else set(),
     }
@@ -63,7 +63,7 @@ def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation
     return [fresh.get(order.id, order) for order in found]
 
 
-def open_in(tx: Tx, team_id: str, rows: Sequence[Held]) -> list[Operation]:
+def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[Operation]:
     """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
     return [order for order, held in _matched(tx, operations.open_patches(tx, team_id), {team_id: rows}) if held]
 
@@ -83,16 +83,16 @@ def begin(tx: Tx, operation: Operation, now: datetime, *, amends: bool) -> tuple
     missed = [hold for hold in options.holds(fresh.request) if hold.name not in known]
     if not missed or operation.request["mode"] == "dry-run":
         return operation, ""
-    why = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
-    return operation, f"{why} This version of the agent cannot update the order; place it again."
+    reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
+    return operation, f"{reason} This version of the agent cannot update the order; place it again."
 
 
 def _matched(
-    tx: Tx, found: Sequence[Operation], rows: Mapping[str, Sequence[Held]]
+    tx: Tx, found: Sequence[Operation], rows: Mapping[str, Sequence[HeldPackage]]
 ) -> list[tuple[Operation, list[Hold]]]:
     if not any(rows.values()):
         return [(order, []) for order in found]
-    known = agents.some(tx, {order.agent_id for order in found})
+    known = agents.get_many(tx, {order.agent_id for order in found})
     numbers = {order.vmid for order in found if order.vmid is not None}
     places = store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
     return [

@@ -20,11 +20,11 @@ from nanny_ops.control.store.proxmox import Guest
 from nanny_ops.protocol.host import HostRow
 
 #: Maximum number of agents that are read; their rows come before those of guests.
-EVERY = 100_000
+MAX_ROWS = 100_000
 
 
 @dataclass(frozen=True)
-class _Known:
+class _Lookup:
     """The agent of each node, and the patch status of each target."""
 
     agents: Mapping[str, Agent]
@@ -37,38 +37,38 @@ class _Known:
     now: datetime
 
 
-def page(tx: Tx, who: Person, limit: int, offset: int, now: datetime) -> tuple[list[HostRow], int]:
+def page(tx: Tx, person: Person, limit: int, offset: int, now: datetime) -> tuple[list[HostRow], int]:
     """Return a page of hosts by name, then guests by VMID, and the total; omit those that are revoked or gone."""
-    enrolled, _ = agents.page(tx, who.teams, EVERY, 0)
+    enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
     trusted = [item for item in enrolled if item.status != "revoked"]
     hosts = trusted[offset : offset + limit]
     left = limit - len(hosts)
     found, total = inventory.guest_page(
-        tx, who.teams, max(left, 1), max(0, offset - len(trusted)), inventory.GuestFilter()
+        tx, person.teams, max(left, 1), max(0, offset - len(trusted)), inventory.GuestFilter()
     )
     guests = found[:left]
-    known = _known(tx, who, enrolled, hosts, guests, now)
+    known = _known(tx, person, enrolled, hosts, guests, now)
     return [_host(item, known) for item in hosts] + [_guest(item, known) for item in guests], len(trusted) + total
 
 
 def _known(
-    tx: Tx, who: Person, enrolled: Sequence[Agent], hosts: Sequence[Agent], guests: Sequence[Guest], now: datetime
-) -> _Known:
-    reporters = selection.reporting(tx, who.teams)
+    tx: Tx, person: Person, enrolled: Sequence[Agent], hosts: Sequence[Agent], guests: Sequence[Guest], now: datetime
+) -> _Lookup:
+    reporters = selection.reporting(tx, person.teams)
     mute = upkeep.unreported(tx, guests, now)
-    return _Known(
+    return _Lookup(
         agents={item.id: item for item in enrolled},
         reporters=reporters,
         homes={agent_id: node for (_, node), agent_id in reporters.items()},
-        clusters=inventory.names(tx, who.teams, "cluster"),
+        clusters=inventory.names(tx, person.teams, "cluster"),
         upkeep=upkeep.assess(tx, hosts, guests, mute, now),
         mute=mute,
-        places=places(tx, who.teams, reporters),
+        places=places(tx, person.teams, reporters),
         now=now,
     )
 
 
-def _host(agent: Agent, known: _Known) -> HostRow:
+def _host(agent: Agent, known: _Lookup) -> HostRow:
     facts = {
         "version": agent.version,
         "platform": agent.platform,
@@ -97,7 +97,7 @@ def _host(agent: Agent, known: _Known) -> HostRow:
     )
 
 
-def _guest(guest: Guest, known: _Known) -> HostRow:
+def _guest(guest: Guest, known: _Lookup) -> HostRow:
     return HostRow(
         kind="lxc" if guest.kind == "lxc" else "qemu",
         target=f"{guest.kind}:{guest.vmid}",
@@ -118,7 +118,7 @@ def _guest(guest: Guest, known: _Known) -> HostRow:
     )
 
 
-def _agent_of(guest: Guest, known: _Known) -> str | None:
+def _agent_of(guest: Guest, known: _Lookup) -> str | None:
     """Return the agent of a guest's node; an agent that reports single guests is on their node."""
     found = known.reporters.get((guest.scope, guest.node))
     if found is None and guest.reported_by not in known.homes:

@@ -20,7 +20,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.text_file import plain
 
-MOST_EVENTS = 5000
+MAX_EVENTS = 5000
 CPU_SECONDS, MEMORY = 10, 1024**3
 #: The properties of an event that hold its times.
 TIMES = ("DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE", "RECURRENCE-ID")
@@ -38,8 +38,8 @@ def expand(content: str, summary: str, zone: ZoneInfo, since: datetime, until: d
             if str(event.get("STATUS", "")).upper() != "CANCELLED" and summary.casefold() in title.casefold():
                 start, end = (_to_micros(event[name].dt, zone) for name in ("DTSTART", "DTEND"))
                 found.add((start, end, "".join(filter(str.isprintable, title[:100]))))
-    if len(found) > MOST_EVENTS:
-        raise ValidationFailed(f"it has {len(found)} events and may have {MOST_EVENTS}; select some by their summary.")
+    if len(found) > MAX_EVENTS:
+        raise ValidationFailed(f"it has {len(found)} events and may have {MAX_EVENTS}; select some by their summary.")
     return sorted(found, key=lambda event: (event[0], -event[1], event[2]))
 
 

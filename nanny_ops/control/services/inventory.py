@@ -21,9 +21,9 @@ from nanny_ops.control.services import (
     task,
     usage,
 )
-from nanny_ops.control.services.agent import demand_present_team
+from nanny_ops.control.services.agent import require_current_team
 from nanny_ops.control.services.change import Change, Place
-from nanny_ops.control.services.cluster import recognise
+from nanny_ops.control.services.cluster import identify
 from nanny_ops.control.services.data_handover import Machine
 from nanny_ops.control.services.inventory_merge import MergeContext
 from nanny_ops.control.services.principal import HostAgent
@@ -56,7 +56,7 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: 
     """
     at, seen = instant(report.at, now), micros(now)
     things.lock(tx)
-    demand_present_team(tx, agent)
+    require_current_team(tx, agent)
     agents.change(tx, agent.id, last_seen=seen)
     last = store.reporter(tx, agent.id)
     place = _place(tx, agent, report, whole, seen)
@@ -70,17 +70,17 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: 
     if body is not None and at >= micros(now - timedelta(days=RAW_DAYS)):
         usage.keep(tx, place.team_id, place.scope, agent.id, at, body)
     if last is not None and at < last.at and last.scope == place.scope:
-        return _answer(tx, context, lacking=None)
-    lacking = _write(tx, context)
-    _remember(tx, context, body, lacking)
-    return _answer(tx, context, lacking)
+        return _answer(tx, context, incomplete=None)
+    incomplete = _write(tx, context)
+    _remember(tx, context, body, incomplete)
+    return _answer(tx, context, incomplete)
 
 
 def _place(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, seen: int) -> Place:
     """Return the scope of a report; data that the agent reported before it knew its cluster moves there."""
     if report.cluster is None:
         cluster_pk = things.cluster_of(tx, agent.id)
-        if cluster_pk is not None and _stands_alone(report):
+        if cluster_pk is not None and _is_standalone(report):
             data_handover.move(tx, agent.id, None)
             cluster_pk = None
         if cluster_pk is None:
@@ -88,7 +88,7 @@ def _place(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, seen:
         name = store.cluster_name(tx, cluster_pk) if cluster_pk else ""
         return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
     cluster = report.cluster
-    known = recognise(tx, agent, cluster, report.members or ())
+    known = identify(tx, agent, cluster, report.members or ())
     if known is None:
         known = proxmox.cluster_row(agent, cluster, {}, seen, None)
         things.put(tx, known, known=False)
@@ -96,7 +96,7 @@ def _place(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, seen:
     return Place(agent.team_id, known.id, known.id, cluster.cluster_name)
 
 
-def _stands_alone(report: InventoryReport) -> bool:
+def _is_standalone(report: InventoryReport) -> bool:
     """Check whether a report without a cluster means that there is none, or that another agent reports it.
 
     Proxmox VE gives a node outside a cluster the id 0, which is also reported if its status could not be read.
@@ -130,39 +130,39 @@ def _seen(
     known = scope is not None
     scope = scope or Scope(place.scope, place.team_id, created_at=seen)
     late = last is not None and at < last.at
-    speaks = place.cluster_pk is None
+    is_reporter = place.cluster_pk is None
     if report.cluster is not None and not late:
         cluster = things.cluster(tx, place.scope, (place.team_id,))
         regains = cluster is not None and not cluster.quorate and bool(report.cluster.quorate)
-        speaks = cluster_reporter.is_vacant(tx, scope, agent.id, seen) or (known and regains)
-        if speaks:
+        is_reporter = cluster_reporter.is_vacant(tx, scope, agent.id, seen) or (known and regains)
+        if is_reporter:
             scope = cluster_reporter.elect(scope, agent.id, cluster_reporter.until(last, seen))
     elif place.cluster_pk is not None:
-        speaks = scope.speaker == agent.id and (scope.speaker_until or 0) >= seen
-    if not known or speaks:
+        is_reporter = scope.speaker == agent.id and (scope.speaker_until or 0) >= seen
+    if not known or is_reporter:
         store.put_scope(tx, scope, known=known)
-    living = store.living_nodes(tx, place.scope, seen, besides=agent.id) if place.cluster_pk else set()
+    active = store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
     guests = [*(whole.get("lxc") or []), *(whole.get("qemu") or [])]
     bodies = (whole.get("cluster") or {}, whole, whole.get("nodes") or [], guests)
-    return MergeContext(agent, report, *bodies, at, seen, place, scope, last, speaks, frozenset(living))
+    return MergeContext(agent, report, *bodies, at, seen, place, scope, last, is_reporter, frozenset(active))
 
 
 def _write(tx: Tx, context: MergeContext) -> bool:
     """Store the accepted parts of a report; return whether it lists guests whose bodies are missing."""
     report, place = context.report, context.place
     changes: list[Change] = []
-    if report.cluster is not None and context.speaks:
+    if report.cluster is not None and context.is_reporter:
         changes += proxmox.write_cluster(
-            tx, context.agent, report.cluster, {**context.cluster, **context.wide}, context.now
+            tx, context.agent, report.cluster, {**context.cluster, **context.cluster_wide_data}, context.now
         )
     nodes, node_changes = inventory_merge.merge_nodes(tx, context)
     changes += node_changes
-    guest_changes, lacking = inventory_merge.merge_guests(tx, context, nodes)
+    guest_changes, incomplete = inventory_merge.merge_guests(tx, context, nodes)
     changes += guest_changes
     storages = [
         storage
         for storage in report.storages
-        if context.is_authoritative_for(storage.node) or (context.speaks and storage.shared)
+        if context.is_authoritative_for(storage.node) or (context.is_reporter and storage.shared)
     ]
     changes += storage.ingest(tx, place, storages, context.agent.id, context.now)
     if _lists_storages(context):
@@ -177,7 +177,7 @@ def _write(tx: Tx, context: MergeContext) -> bool:
     fact.ingest(tx, place, report.facts, context.agent.id, context.at)
     _compare_snapshots(tx, context)
     change.emit(tx, place, changes, context.now)
-    return lacking
+    return incomplete
 
 
 def _lists_storages(context: MergeContext) -> bool:
@@ -193,7 +193,7 @@ def _compare_snapshots(tx: Tx, context: MergeContext) -> None:
     snapshot.reconcile(tx, context.place, context.agent.id, read, context.now)
 
 
-def _remember(tx: Tx, context: MergeContext, body: bytes | None, lacking: bool) -> None:
+def _remember(tx: Tx, context: MergeContext, body: bytes | None, incomplete: bool) -> None:
     last, same = context.last, False
     if last is not None:
         same = last.at == context.at and last.scope == context.place.scope
@@ -206,7 +206,7 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, lacking: bool) 
         at=context.at,
         heard_at=last.heard_at if last and same else context.now,
         until=last.until if last and same else cluster_reporter.until(last, context.now),
-        lacking_at=since if lacking else None,
+        lacking_at=since if incomplete else None,
         usage=usage.latest(
             last.usage if last and same else None, body, usage.hours(context.report, context.is_authoritative_for)
         ),
@@ -214,15 +214,15 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, lacking: bool) 
     store.put_reporter(tx, row, known=last is not None)
 
 
-def _answer(tx: Tx, context: MergeContext, lacking: bool | None) -> InventoryAnswer:
+def _answer(tx: Tx, context: MergeContext, incomplete: bool | None) -> InventoryAnswer:
     """Return whether the agent must report cluster-wide data next time, and all bodies again.
 
     A reading may come in several parts, so bodies count as missing only if the next reading lacks them too.
     """
-    offered = context.speaks or cluster_reporter.is_vacant(tx, context.scope, context.agent.id, context.now)
+    offered = context.is_reporter or cluster_reporter.is_vacant(tx, context.scope, context.agent.id, context.now)
     since = context.last.lacking_at if context.last is not None else None
     silent: list[str] = []
-    if context.speaks and context.place.cluster_pk is not None:
-        silent = sorted(store.node_names(tx, context.place.scope) - context.living - {context.report.node})
-    resend = bool(lacking) and since is not None and since < context.at
+    if context.is_reporter and context.place.cluster_pk is not None:
+        silent = sorted(store.node_names(tx, context.place.scope) - context.active_nodes - {context.report.node})
+    resend = bool(incomplete) and since is not None and since < context.at
     return InventoryAnswer(reports_cluster=offered, speaks_for=silent, resend=resend)

@@ -18,10 +18,10 @@ from nanny_ops.protocol.proxmox import LxcReport, NodeReport, QemuReport
 Body = dict[str, Any]
 GuestReport = LxcReport | QemuReport
 #: Sections that an agent needs to see all guests, and the states in which it cannot read them.
-BLIND = frozenset({"rights", "resources", "guests"})
+GUEST_SECTIONS = frozenset({"rights", "resources", "guests"})
 UNSEEN = frozenset({"forbidden", "failed", "stale"})
 #: Sections that an agent needs to see all nodes.
-BLIND_TO_NODES = frozenset({"rights", "resources", "cluster", "nodes"})
+NODE_SECTIONS = frozenset({"rights", "resources", "cluster", "nodes"})
 
 
 @dataclass(frozen=True)
@@ -32,7 +32,7 @@ class MergeContext:
     report: InventoryReport
     #: The decoded bodies of the cluster, the whole report, nodes, and guests of both kinds.
     cluster: Body
-    beside: Body
+    cluster_data: Body
     nodes: Sequence[Body]
     guests: Sequence[Body]
     #: Time of the reading by the agent's clock, and time of receipt, in microseconds.
@@ -41,32 +41,32 @@ class MergeContext:
     place: Place
     scope: Scope
     last: Reporter | None
-    speaks: bool
-    living: frozenset[str]
+    is_reporter: bool
+    active_nodes: frozenset[str]
 
     @property
     def members(self) -> list[str] | None:
         """Return the names of all nodes, if the report has them and its agent is authoritative."""
-        return self.report.members if self.speaks and self.report.cluster is not None else None
+        return self.report.members if self.is_reporter and self.report.cluster is not None else None
 
     @property
-    def wide(self) -> Body:
+    def cluster_wide_data(self) -> Body:
         """Return cluster-wide data beside the cluster's own body, without unknown values."""
         reported = {"jobs": self.report.jobs, "ha": self.report.ha, "ceph": self.report.ceph}
-        return {name: self.beside.get(name) for name, value in reported.items() if value is not None}
+        return {name: self.cluster_data.get(name) for name, value in reported.items() if value is not None}
 
     @property
     def is_first_part(self) -> bool:
         """Check whether this is the first part of a reading; later ones have only bodies and usage of guests."""
         return self.last is None or self.last.scope != self.place.scope or self.last.at != self.at
 
-    def is_blind(self, sections: Collection[str]) -> bool:
+    def is_unreadable(self, sections: Collection[str]) -> bool:
         """Check whether the agent could not read one of some sections."""
         return any(fact.section in sections and not fact.object and fact.state in UNSEEN for fact in self.report.facts)
 
     def is_authoritative_for(self, node: str) -> bool:
         """Check whether the agent is authoritative for a node and its guests."""
-        return node == self.report.node or (self.speaks and node not in self.living)
+        return node == self.report.node or (self.is_reporter and node not in self.active_nodes)
 
 
 def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Change]]:
@@ -75,9 +75,9 @@ def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Ch
     reported = {
         report.name: _node(context, report, body, known.get(report.name))
         for report, body in zip(context.report.nodes, context.nodes, strict=True)
-        if context.speaks or report.name == context.report.node
+        if context.is_reporter or report.name == context.report.node
     }
-    if context.speaks:
+    if context.is_reporter:
         members = set(context.members or ()) | known.keys()
         reported |= {name: _seen(context, name, known.get(name)) for name in sorted(members - reported.keys())}
     reported |= _quiet(context, {**known, **reported})
@@ -99,7 +99,7 @@ def _quiet(context: MergeContext, nodes: Mapping[str, Node]) -> dict[str, Node]:
         return found
     named = {usage.node for usage in context.report.node_usage if usage.status != "unknown"}
     named |= {node.name for node in context.report.nodes} | set(context.report.members or ())
-    is_blind = context.last is not None and context.is_blind(BLIND_TO_NODES)
+    is_blind = context.last is not None and context.is_unreadable(NODE_SECTIONS)
     for name, node in nodes.items():
         if node.gone_at is not None:
             continue
@@ -115,12 +115,12 @@ def _node(context: MergeContext, report: NodeReport, body: Body, old: Node | Non
     own = report.name == context.report.node
     reported = {key: value for key, value in body.items() if key != "guests"}
     if own and context.place.cluster_pk is None:
-        reported |= context.wide  # outside a cluster, cluster-wide data belongs to the node
+        reported |= context.cluster_wide_data  # outside a cluster, cluster-wide data belongs to the node
     if old is not None and not own:
-        if report.name in context.living:
+        if report.name in context.active_nodes:
             return _online(context, replace(old, gone_at=None, unknown_since=None), report.online, old)
         reported = {**old.body, **{key: value for key, value in reported.items() if value not in (None, "")}}
-    online = report.online if context.speaks or old is None else old.online
+    online = report.online if context.is_reporter or old is None else old.online
     new = Node(
         id=old.id if old else f"node-{uuid.uuid4()}",
         team_id=context.place.team_id,
@@ -200,7 +200,7 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
         for report, body in zip(reports, context.guests, strict=True)
         if context.is_authoritative_for(report.node)
     }
-    node = None if context.speaks else context.report.node
+    node = None if context.is_reporter else context.report.node
     known = store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
     bodies = store.bodies_of(tx, context.place.scope, reported.keys() & known.keys())
     fresh: list[Guest] = []
@@ -219,7 +219,7 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     changes += _statuses(tx, context, view, reported.keys())
     _mark_unknown(tx, context, view, nodes)
     changes += _listed(tx, context)
-    return changes, _is_lacking(context, view)
+    return changes, _is_incomplete(context, view)
 
 
 def guest_row(place: Place, agent: HostAgent, report: GuestReport, body: Body, now: int, at: int, old: Any) -> Guest:
@@ -258,12 +258,12 @@ def guest_row(place: Place, agent: HostAgent, report: GuestReport, body: Body, n
 
 def of_guest(scope: Scope | None, old: Any, new: Guest, before: Body, after: Body) -> list[Change]:
     """Return the changes of a guest by its new body. The first report of a scope causes no ``guest.created``."""
-    created = [change.about_guest("guest.created", new)]
+    created = [change.for_guest("guest.created", new)]
     if old is None:
         known_before = scope is None or scope.listed_at is None or new.vmid in scope.undescribed
         return [] if known_before else created
     if old.kind != new.kind:
-        return [*([] if old.gone_at else [change.about_guest("guest.destroyed", old)]), *created]
+        return [*([] if old.gone_at else [change.for_guest("guest.destroyed", old)]), *created]
     return change.of_guest(old, new, before, after) if old.gone_at is None else created
 
 
@@ -274,15 +274,15 @@ def merge_guest_list(tx: Tx, place: Place, scope: Scope, vmids: Collection[int],
     rows = store.guests_of(tx, place.scope, node=None, vmids=())
     listed = set(vmids)
     lost = [row for row in rows.values() if not row.gone_at and row.vmid not in listed and (row.told_at or 0) <= at]
-    back = [row for row in rows.values() if row.gone_at and row.vmid in listed]
+    returned = [row for row in rows.values() if row.gone_at and row.vmid in listed]
     store.mark_guests(tx, [row.id for row in lost], gone_at=now)
-    store.mark_guests(tx, [row.id for row in back], gone_at=None)
+    store.mark_guests(tx, [row.id for row in returned], gone_at=None)
     first = scope.listed_at is None
     undescribed = listed - rows.keys() if first else listed.intersection(scope.undescribed) - rows.keys()
     row = replace(scope, listed_at=at, undescribed=sorted(undescribed))
     store.put_scope(tx, row, known=True)
-    destroyed = [change.about_guest("guest.destroyed", row) for row in lost]
-    return [*destroyed, *(change.about_guest("guest.created", row) for row in back)]
+    destroyed = [change.for_guest("guest.destroyed", row) for row in lost]
+    return [*destroyed, *(change.for_guest("guest.created", row) for row in returned)]
 
 
 def _listed(tx: Tx, context: MergeContext) -> list[Change]:
@@ -293,7 +293,7 @@ def _listed(tx: Tx, context: MergeContext) -> list[Change]:
 def complete_list(context: MergeContext) -> list[int] | None:
     """Return the VMIDs of all guests of the scope, if the report has them and its agent is authoritative."""
     if context.report.cluster is not None:
-        return context.report.cluster.guests if context.speaks else None
+        return context.report.cluster.guests if context.is_reporter else None
     if context.place.cluster_pk is not None:
         return None
     lists = (context.report.guests, *(node.guests for node in context.report.nodes))
@@ -311,7 +311,7 @@ def _statuses(tx: Tx, context: MergeContext, view: dict[int, Any], described: Co
             continue
         store.mark_guests(tx, [row.id], status=usage.status, state_since=context.now, told_at=context.at)
         if (kind := change.of_status(row.status, usage.status)) is not None:
-            changes.append(change.about_guest(kind, row))
+            changes.append(change.for_guest(kind, row))
     return changes
 
 
@@ -357,13 +357,13 @@ def _hidden(context: MergeContext, view: Mapping[int, Any]) -> set[int]:
 
     The previous reading must lack them too: a large reading comes in parts, and its first part has few guests.
     """
-    if not context.is_blind(BLIND) or context.last is None or context.last.at >= context.at:
+    if not context.is_unreadable(GUEST_SECTIONS) or context.last is None or context.last.at >= context.at:
         return set()
     before = set(series.unpack(context.last.usage).keys) if context.last.usage is not None else set()
     named = _named(context)
     return {row.vmid for row in view.values() if row.vmid not in named and f"{row.kind}/{row.vmid}" not in before}
 
 
-def _is_lacking(context: MergeContext, view: Mapping[int, Any]) -> bool:
-    mine = {usage.vmid for usage in context.report.usage if context.is_authoritative_for(usage.node)}
-    return not mine.union(context.report.guests or ()) <= view.keys()
+def _is_incomplete(context: MergeContext, view: Mapping[int, Any]) -> bool:
+    own = {usage.vmid for usage in context.report.usage if context.is_authoritative_for(usage.node)}
+    return not own.union(context.report.guests or ()) <= view.keys()

@@ -56,7 +56,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         """Return the target and the spec of a request. Raises Conflict, ValidationFailed."""
         del person
         draft = _draft(tx, agent, request)
-        policy.demand(tx, agent, self.name, draft.vmid, now)
+        policy.require_allowed(tx, agent, self.name, draft.vmid, now)
         return draft
 
     def to_record(self, operation: Operation) -> InvestigationRecord:
@@ -132,24 +132,24 @@ def diagnosis_of(operation: Operation) -> Diagnosis | None:
     return convert(stored, Diagnosis) if stored else None
 
 
-def create_own(tx: Tx, who: HostAgent, request: InvestigationRequest, now: datetime) -> Operation:
+def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: datetime) -> Operation:
     """Place an investigation that an agent starts itself. Raises NotFound, Forbidden, Conflict, ValidationFailed."""
-    if who.id != request.agent_id:
+    if caller.id != request.agent_id:
         raise Forbidden("An agent may only ask for an investigation of its own machine.")
-    agent = agents.get(tx, who.id, who.teams)
+    agent = agents.get(tx, caller.id, caller.teams)
     if agent is None:
-        raise NotFound(f"There is no agent '{who.id}'.")
+        raise NotFound(f"There is no agent '{caller.id}'.")
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
     expires_at = order.parse_expiry(request.expires_at, now, KIND.lifetime)
-    return operations.create(tx, order.build(KIND.name, agent, _draft(tx, agent, request), who.id, expires_at, now))
+    return operations.create(tx, order.build(KIND.name, agent, _draft(tx, agent, request), caller.id, expires_at, now))
 
 
-def get(tx: Tx, who: Principal, investigation_id: str) -> Operation:
+def get(tx: Tx, caller: Principal, investigation_id: str) -> Operation:
     """Return an investigation of a person's teams or of the agent. Raises NotFound, and Forbidden for agents."""
-    if isinstance(who, Person):
-        return order.get(tx, who, plain(investigation_id), KIND.name)
-    return order.get_own(tx, who, plain(investigation_id), KIND.name)
+    if isinstance(caller, Person):
+        return order.get(tx, caller, plain(investigation_id), KIND.name)
+    return order.get_own(tx, caller, plain(investigation_id), KIND.name)
 
 
 def report(

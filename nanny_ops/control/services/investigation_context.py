@@ -57,7 +57,7 @@ def recent_changes(tx: Tx, operation: Operation, now: datetime) -> list[str]:
         event
         for name in objects
         for event in events.page(tx, subjects, MAX_EVENTS, 0, kinds=list(CHANGES), about=name)[0]
-        if event.at >= micros(now - CHANGE_PERIOD) and _concerns(event.payload["record"], agent, objects)
+        if event.at >= micros(now - CHANGE_PERIOD) and _is_relevant(event.payload["record"], agent, objects)
     ]
     return [_describe(event) for event in sorted(found, key=lambda event: -event.seq)[:MAX_CHANGES]]
 
@@ -81,7 +81,7 @@ def _node_name(tx: Tx, agent: Agent) -> str:
     return reporter.node if reporter else agent.hostname.partition(".")[0]
 
 
-def _concerns(record: dict[str, Any], agent: Agent, objects: set[str]) -> bool:
+def _is_relevant(record: dict[str, Any], agent: Agent, objects: set[str]) -> bool:
     """Exclude dry runs, and guests with the same number in other clusters or on other standalone nodes."""
     same_place = record["cluster"] == agent.cluster_pk and bool(agent.cluster_pk or f"node/{record['node']}" in objects)
     return same_place and record["detail"].get("mode") != "dry-run"

@@ -74,9 +74,9 @@ class Investigator:
     clock: Callable[[], datetime]
     _deciding: dict[tuple[str, int], asyncio.Task[Answer]] = field(default_factory=dict, init=False)
 
-    async def take_turn(self, who: Principal, investigation_id: str, turn: Turn) -> Answer:
+    async def run_turn(self, caller: Principal, investigation_id: str, turn: Turn) -> Answer:
         """Return the open step or the diagnosis. Raises NotFound, Forbidden, Conflict, BadRequest, ModelFailed."""
-        transcript = await self.database.read(lambda tx: _authorize(tx, who, investigation_id, turn))
+        transcript = await self.database.read(lambda tx: _authorize(tx, caller, investigation_id, turn))
         step = transcript.open_step
         if transcript.description is None:
             transcript = await self._update(transcript, partial(self._start, description=turn.content))
@@ -168,14 +168,14 @@ class Investigator:
             self.approvals.complete(tx, transcript.operation, content, now)
 
 
-def _authorize(tx: Tx, who: Principal, investigation_id: str, turn: Turn) -> Transcript:
-    operation = investigation.get(tx, who, investigation_id)
-    if isinstance(who, Person):
-        who.require(operation.team_id, "operator", "patch")
+def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> Transcript:
+    operation = investigation.get(tx, caller, investigation_id)
+    if isinstance(caller, Person):
+        caller.require(operation.team_id, "operator", "patch")
         if operation.claim or "approval" in operation.request:
             raise Fenced("Only its agent may take the turns of this investigation.")
     if turn.uses_shell and operation.status in ENDED:
-        raise _ended(operation)
+        raise _ended_error(operation)
     if turn.uses_shell and operation.vmid is not None:
         raise BadRequest("The investigation of a guest needs an agent that sends the field 'turn'.")
     return transcripts.load(tx, operation)
@@ -185,7 +185,7 @@ def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
     """Return the open step or the diagnosis, None if a decision is due. Raises Conflict after another end."""
     operation, step = transcript.operation, transcript.open_step
     if operation.status in ENDED and operation.status != Status.COMPLETED:
-        raise _ended(operation)
+        raise _ended_error(operation)
     content = investigation.diagnosis_of(operation) or (step.permitted if step else None)
     return Answer(content, transcript.turn, usage, transcript.episode_id) if content else None
 
@@ -224,5 +224,5 @@ def _agent_of(operation: Operation) -> HostAgent:
     return HostAgent(operation.agent_id, operation.team_id, "")
 
 
-def _ended(operation: Operation) -> Conflict:
+def _ended_error(operation: Operation) -> Conflict:
     return Conflict(f"The investigation has ended as {operation.status}. {operation.reason}", status=operation.status)

@@ -23,7 +23,7 @@ Audience = Literal["user", "agent"]
 #: Lifetime of a person's session without use, and its maximum lifetime.
 SESSION_IDLE, SESSION_LIFE = timedelta(days=14), timedelta(days=90)
 #: Minimum length of the secret, against guessing.
-SHORTEST_SECRET = 32
+MIN_SECRET_LENGTH = 32
 
 
 @dataclass(frozen=True)
@@ -174,8 +174,8 @@ def digest(token: str) -> str:
 def load_secret(data_dir: Path, given: str) -> bytes:
     """Return the given secret, or the one in the data directory, created on first use with mode 0600."""
     if given:
-        if len(given) < SHORTEST_SECRET:
-            raise SettingsError(f"Setting 'secret_key' is too short; use at least {SHORTEST_SECRET} characters.")
+        if len(given) < MIN_SECRET_LENGTH:
+            raise SettingsError(f"Setting 'secret_key' is too short; use at least {MIN_SECRET_LENGTH} characters.")
         return given.encode()
     file = data_dir / "secret.key"
     if not file.exists():

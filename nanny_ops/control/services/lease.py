@@ -33,15 +33,15 @@ LEASE = 120
 #: than the two minutes between the retries of an agent without leases.
 RETRY_AFTER, QUEUE_HOLD = 15, 150
 #: Maximum seconds until another claim retries.
-AGAIN_CLAIM = 60
+CLAIM_RETRY = 60
 #: The default limits.
-USUAL = Bounds()
+DEFAULT_BOUNDS = Bounds()
 #: How long after its longest run an operation's end may still be reported before it counts as expired.
 REPORT_GRACE = timedelta(hours=1)
 #: Maximum lapsed leases per sweep; bounds the writer's time.
 SWEEP = 200
 #: Topic of the events for operators; agents cannot subscribe to it.
-TOPIC, LAPSED, HEARD, REMARKED = "leases", "lease_lapsed", "lease_renewed", "remark"
+TOPIC, LAPSED, RENEWED, REMARK = "leases", "lease_lapsed", "lease_renewed", "remark"
 OUTCOME_UNKNOWN = (
     "The agent that began it fell silent, and another machine or a new start with its identity knows nothing of it; "
     "it is not run again. A late result is still accepted."
@@ -61,7 +61,9 @@ class Reply:
     ended: Operation | None = None
 
 
-def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: datetime, bounds: Bounds = USUAL) -> Reply:
+def acknowledge(
+    tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS
+) -> Reply:
     """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
     operation = operations.owned(tx, agent, operation_id)
     status = Status(operation.status)
@@ -69,14 +71,14 @@ def acknowledge(tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: date
         expired = operations.expire(tx, operation, now)
         return Reply(answer=_answer(expired), ended=expired)
     if status in ENDED:
-        _never_began(tx, operation, ack, now)
+        _release_unstarted(tx, operation, ack, now)
         return Reply(answer=_answer(operation))
     if ack.state == "delivered":
         if Status.DELIVERED in MOVES[status]:
             operation = operations.move(tx, operation, Status.DELIVERED, now, delivered_at=micros(now))
         return Reply(answer=_answer(operation))
     if status is Status.RUNNING:
-        return _ask_again(tx, operation, ack.claim, now)
+        return _retry_reply(tx, operation, ack.claim, now)
     if operation.kind == "patch" and operation.vmid and (left := relocation.leave(tx, operation, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
     if wait := _held_back(tx, operation, now) or _busy(tx, operation, now) or _full(tx, operation, bounds, now):
@@ -109,7 +111,7 @@ def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: date
         raise Fenced
     if renewal.remark != operation.reason:
         operation = operations.change(tx, operation, reason=renewal.remark, updated_at=micros(now))
-        _log(tx, operation, REMARKED, {"remark": renewal.remark}, now)
+        _log(tx, operation, REMARK, {"remark": renewal.remark}, now)
     return _extend(tx, operation, now)
 
 
@@ -126,7 +128,7 @@ def release(tx: Tx, operation: Operation, now: datetime) -> None:
     rows.change(tx, operation.id, held_until=None)
     scope = store.scope_of(tx, operation.agent_id, operation.vmid)
     first = store.waiting(tx, scope, operation.target, micros(now), 0)
-    more = capacity.next_waiting(tx, operation, now, _asked_since(now))
+    more = capacity.next_waiting(tx, operation, now, _queue_cutoff(now))
     for waiting in {item.id: item for item in (*first, *more)}.values():
         operations.announce(tx, waiting, "create", micros(now))
 
@@ -142,7 +144,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 
 def note_silence(tx: Tx, now: datetime) -> list[Operation]:
     """Mark a bounded number of lapsed leases, each once, so that users see them; return their operations."""
-    found = store.lapsed(tx, micros(now), SWEEP)
+    found = store.list_expired(tx, micros(now), SWEEP)
     for operation in found:
         operations.change(tx, operation, silent_at=operation.lease_until)
         _emit(tx, operation, LAPSED, now)
@@ -178,10 +180,10 @@ def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer
 
 def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
     """Return a reply that an order must wait for its parent; it is not queued meanwhile."""
-    if not (why := parent_order.why_wait(tx, operation, now)):
+    if not (reason := parent_order.wait_reason(tx, operation, now)):
         return None
-    operations.change(tx, operation, asked_at=0, reason=WAITS + why)
-    return Reply(wait=TargetBusy(why, retry_after=RETRY_AFTER), bound="parent")
+    operations.change(tx, operation, asked_at=0, reason=WAITS + reason)
+    return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="parent")
 
 
 def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
@@ -192,41 +194,41 @@ def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
     store.lock_target(tx, scope, operation.target)
     first = store.on_target(tx, scope, operation.target, at)
     if first is None:
-        row = store.waiting(tx, scope, operation.target, at, _asked_since(now))
+        row = store.waiting(tx, scope, operation.target, at, _queue_cutoff(now))
         first = next((item for item in row if _age(item) < _age(operation)), None)
     if first is None:
         return None
-    why = f"{first.id} comes first on {operation.target}."
-    operations.change(tx, operation, asked_at=at, reason=WAITS + why)
-    return Reply(wait=TargetBusy(why, retry_after=RETRY_AFTER), bound="target")
+    reason = f"{first.id} comes first on {operation.target}."
+    operations.change(tx, operation, asked_at=at, reason=WAITS + reason)
+    return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="target")
 
 
 def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply | None:
     """Return a reply to wait although the target is free: other orders run on its node, storage or cluster."""
-    wait = capacity.wait(tx, operation, bounds, now, _asked_since(now))
+    wait = capacity.wait(tx, operation, bounds, now, _queue_cutoff(now))
     if wait is None:
         return None
     operations.change(tx, operation, asked_at=micros(now), reason=WAITS + wait.why)
     return Reply(wait=TargetBusy(wait.why, retry_after=wait.retry_after), bound=wait.bound)
 
 
-def _asked_since(now: datetime) -> int:
+def _queue_cutoff(now: datetime) -> int:
     return micros(now - timedelta(seconds=QUEUE_HOLD))
 
 
-def _ask_again(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply:
+def _retry_reply(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply:
     if claim == (operation.claim or ""):
         return Reply(answer=_extend(tx, operation, now) if claim else _answer(operation))
     left = (operation.lease_until or operation.expires_at) - micros(now)
     if left > 0:
-        return Reply(wait=LeaseHeld(retry_after=min(left // 1_000_000 + 1, AGAIN_CLAIM)), bound="lease")
+        return Reply(wait=LeaseHeld(retry_after=min(left // 1_000_000 + 1, CLAIM_RETRY)), bound="lease")
     ended = operations.move(
         tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=OUTCOME_UNKNOWN, silent_at=None
     )
     return Reply(answer=_answer(ended), ended=ended)
 
 
-def _never_began(tx: Tx, operation: Operation, ack: Ack, now: datetime) -> None:
+def _release_unstarted(tx: Tx, operation: Operation, ack: Ack, now: datetime) -> None:
     """Release the target if the holder missed its response and asks to start an order that has ended meanwhile."""
     if ack.state == "running" and ack.claim and ack.claim == operation.claim:
         release(tx, operation, now)
@@ -235,7 +237,7 @@ def _never_began(tx: Tx, operation: Operation, ack: Ack, now: datetime) -> None:
 def _extend(tx: Tx, operation: Operation, now: datetime) -> AckAnswer:
     operations.change(tx, operation, lease_until=_lease_end(now), silent_at=None)
     if operation.silent_at is not None:
-        _emit(tx, operation, HEARD, now)
+        _emit(tx, operation, RENEWED, now)
     return _answer(operation, leased=True)
 
 

@@ -117,10 +117,10 @@ class Limits:
 
     def inventory(self, agent_id: str, now: float) -> Quota | None:
         """Count an inventory report or a part of one."""
-        return _counted(self._inventories, INVENTORIES, agent_id, now) if self._enabled else None
+        return _count_request(self._inventories, INVENTORIES, agent_id, now) if self._enabled else None
 
     def _old(self, agent_id: str, now: float) -> Quota:
-        return _counted(self._backfill, BACKFILL, agent_id, now)
+        return _count_request(self._backfill, BACKFILL, agent_id, now)
 
     def _new(self, agent_id: str, now: float) -> Quota:
         """Take one reading from a burst, which is refilled by one each step.
@@ -141,11 +141,11 @@ def per_minute(requests: int) -> RateLimitItem:
     return RateLimitItemPerMinute(requests)
 
 
-def _counted(tally: RateCounter, limit: int, key: str, now: float) -> Quota:
+def _count_request(counter: RateCounter, limit: int, key: str, now: float) -> Quota:
     """Count one request against a limit per minute."""
-    seen = tally.of(key, now)
+    seen = counter.of(key, now)
     left, reset = limit - len(seen), (seen[0] if seen else now) + MINUTE
     if not left:
         return Quota(limit, 0, reset, reset - now)
-    tally.add(key, now, now)
+    counter.add(key, now, now)
     return Quota(limit, left - 1, reset)

@@ -87,16 +87,16 @@ class ModelCache:
         return found
 
     async def _ask(self, entry: Entry, prompt: Prompt, accept: Validator) -> Completion:
-        asking = asyncio.create_task(self.chain.complete(prompt))
+        task = asyncio.create_task(self.chain.complete(prompt))
         try:
-            while not (await asyncio.wait([asking], timeout=RENEWAL))[0]:
+            while not (await asyncio.wait([task], timeout=RENEWAL))[0]:
                 await self.database.write(lambda tx: self._put(tx, entry, LEASE), durable=False)
-            answer = asking.result()
+            answer = task.result()
             if _is_storable(answer, accept):
                 entry = replace(entry, answer={"text": answer.text, "model": answer.model})
             return answer
         finally:
-            asking.cancel()
+            task.cancel()
             await self.database.write(lambda tx: self._end_lease(tx, entry), durable=False)
 
     def _end_lease(self, tx: Tx, entry: Entry) -> None:
@@ -112,7 +112,7 @@ class ModelCache:
 
 def stats(tx: Tx, teams: Collection[str], config: str | None = None) -> CacheStats:
     """Return the counters of these teams, for one configuration or for all."""
-    counted = {name: pair for name, pair in store.counted(tx, teams).items() if config in {None, name}}
+    counted = {name: pair for name, pair in store.get_counts(tx, teams).items() if config in {None, name}}
     options = [store.options(tx, team_id) for team_id in teams] or [store.Options()]
     return CacheStats(
         cache_enabled=any(item.enabled for item in options),

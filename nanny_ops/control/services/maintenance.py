@@ -48,7 +48,7 @@ ACTIONS: dict[str, list[MaintenanceAction]] = {
 }
 #: The state that an action leads to; repeating it there changes nothing.
 REACHED = {"pause": "paused", "resume": "running", "abort": "aborted"}
-MOST_AGENTS = 100_000
+MAX_AGENTS = 100_000
 
 
 class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
@@ -62,9 +62,9 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
         """Take the result of the current step and order the next one."""
         run = MaintenanceRun(tx, operation, now)
-        again = maintenance_step.advance(run)
+        next_at = maintenance_step.advance(run)
         run.save()
-        return again
+        return next_at
 
     def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
         """Hold a change back while another order works on its guests or cluster, or a service is short of a member."""
@@ -141,7 +141,7 @@ def start(
         status=Status.RUNNING.value,
         target="fleet",
         request={**asdict(request), "schedule_id": schedule_id},
-        result=msgspec.to_builtins(store.Progress(nodes=_in_turn(tx, nodes, schedule_id))),
+        result=msgspec.to_builtins(store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
         created_by=person.id,
         created_at=micros(now),
         updated_at=micros(now),
@@ -193,7 +193,7 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
         _act(MaintenanceRun(tx, locked, now), "abort", "its schedule")
 
 
-def _act(run: MaintenanceRun, action: MaintenanceAction, who: str, *, force: bool = False) -> Operation:
+def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: bool = False) -> Operation:
     before = run.progress.state
     if before == REACHED[action] or (before == "aborting" and action == "abort" and not force):
         return run.operation
@@ -201,27 +201,27 @@ def _act(run: MaintenanceRun, action: MaintenanceAction, who: str, *, force: boo
         raise Conflict(f"The maintenance is {before}; you cannot {action} it.", state=before)
     if action == "pause":
         run.withdraw_child("The maintenance was paused.")
-        run.set_state("paused", "paused", f"Paused by {who}.")
+        run.set_state("paused", "paused", f"Paused by {actor}.")
     elif action == "resume":
         maintenance_step.rewind(run)
-        run.set_state("aborting" if run.progress.aborted_by else "running", "resumed", f"Resumed by {who}.")
+        run.set_state("aborting" if run.progress.aborted_by else "running", "resumed", f"Resumed by {actor}.")
     else:
-        _abort(run, who, force=force)
+        _abort(run, actor, force=force)
     audit.note(run.tx, f"maintenance.{action}", run.operation.id, run.now, run.operation.team_id, force=force)
     wakeup.add(run.tx, run.operation, micros(run.now))
     return run.save()
 
 
-def _abort(run: MaintenanceRun, who: str, *, force: bool) -> None:
+def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     run.withdraw_child("The maintenance was aborted.")
-    run.progress.aborted_by, node = who, run.node
+    run.progress.aborted_by, node = actor, run.node
     if force and node is not None and node.drained:
         guests = ", ".join(str(guest.vmid) for guest in node.guests) or "none"
         node.reason = f"Check Ceph's noout flag, the HA maintenance mode of {node.name}, and its guests: {guests}."
-        run.end(Outcome.CANCELLED, f"Aborted by {who} with nothing undone. {node.reason}")
+        run.end(Outcome.CANCELLED, f"Aborted by {actor} with nothing undone. {node.reason}")
     else:
         maintenance_step.rewind(run)
-        run.set_state("aborting", "aborting", f"Aborted by {who}; a running step ends first.")
+        run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")
 
 
 def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Agent]:
@@ -231,7 +231,7 @@ def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Ag
     named = request.team_id
     teams = [person.team_for("operator", "patch", named)] if named else person.teams_for("operator", "patch")
     known: dict[str, list[Agent]] = {}
-    for agent in agents.page(tx, teams, MOST_AGENTS, 0)[0]:
+    for agent in agents.page(tx, teams, MAX_AGENTS, 0)[0]:
         host = agent.hostname.lower()
         for name in {agent.id, host, host.partition(".")[0]} if agent.status != "revoked" else ():
             known.setdefault(name, []).append(agent)
@@ -255,7 +255,7 @@ def _until(request: MaintenanceRequest, now: datetime) -> str:
         raise ValidationFailed(error.message.replace("expires_at", "until", 1), field="until") from None
 
 
-def _in_turn(tx: Tx, nodes: list[MaintenanceNode], schedule_id: str) -> list[MaintenanceNode]:
+def _skipped_first(tx: Tx, nodes: list[MaintenanceNode], schedule_id: str) -> list[MaintenanceNode]:
     """Put the nodes first that the schedule's last run left out, so that a short window starves none."""
     last = store.last_of_schedule(tx, schedule_id) if schedule_id else None
     earlier = store.progress_of(last).nodes if last is not None else []
@@ -270,7 +270,7 @@ def _check(run: MaintenanceRun) -> None:
     if not all(pattern.isprintable() for pattern in run.request.service_tags):
         raise ValidationFailed("service_tags: use printable characters only.", field="service_tags")
     if not run.dry:
-        _demand_no_other(run)
+        _require_no_other(run)
     for node in run.progress.nodes:
         maintenance_order.draft(run, node, "plan")
         maintenance_order.draft(run, node, "scan")
@@ -279,7 +279,7 @@ def _check(run: MaintenanceRun) -> None:
             maintenance_order.draft(run, node, "reboot")
 
 
-def _demand_no_other(run: MaintenanceRun) -> None:
+def _require_no_other(run: MaintenanceRun) -> None:
     parent_order.lock(run.tx, run.operation.team_id)
     wanted = {node.agent_id for node in run.progress.nodes}
     for other in store.open_of_team(run.tx, run.operation.team_id):

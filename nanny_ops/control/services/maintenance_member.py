@@ -24,7 +24,7 @@ def judge(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
     return gate("members", [*dict.fromkeys(item.reason for item in found)], "failed" if failed else "waiting")
 
 
-def why_busy(run: MaintenanceRun, node: MaintenanceNode) -> str:
+def busy_reason(run: MaintenanceRun, node: MaintenanceNode) -> str:
     """Return which service another order is working on; that ends by itself. Raises NotFound."""
     return next((item.reason for item in _obstacles(run, node) if item.kind == "busy"), "")
 
@@ -49,8 +49,8 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         rebooted = [*filter(None, [host]), *find(staying if maintenance_order.needs_reboot(run, node) else [])]
         leaving = [guest for guest in containers if guest.location == node.name]
         managed = find([guest for guest in leaving if guest.method == "ha"])
-        for cause, together in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
-            if both := fleet.two_of_a_service(together):
+        for cause, groups in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
+            if both := fleet.find_service_pair(groups):
                 yield Obstacle("permanent", f"{cause} both {both}; {OR_IGNORE}.")
         down = [*rebooted, *find(leaving)]
     yield from filter(None, (fleet.service_obstacle(machine, first_started) for machine in down))

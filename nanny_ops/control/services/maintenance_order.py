@@ -83,8 +83,8 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> tupl
             seconds = request.reboot_timeout_seconds
             return "reboot", RebootRequest(agent_id=node.agent_id, reason="Node maintenance", timeout_seconds=seconds)
         case "evacuate":
-            ours = [guest for guest in node.guests if guest.method in ("live", "restart")]
-            moves = [GuestMove(vmid=guest.vmid, target=guest.target) for guest in ours if guest.location == node.name]
+            own = [guest for guest in node.guests if guest.method in ("live", "restart")]
+            moves = [GuestMove(vmid=guest.vmid, target=guest.target) for guest in own if guest.location == node.name]
             return "drain", replace(moving, action="evacuate", moves=moves)
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)

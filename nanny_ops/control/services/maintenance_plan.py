@@ -10,7 +10,7 @@ from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceOptions, M
 MEMORY_SHARE = 0.9
 #: Gates that the agent judges; one that it does not report is unknown.
 REPORTED: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
-STAY = "--allow-downtime"
+DOWNTIME_OPTION = "--allow-downtime"
 
 
 def cluster_gates(reading: ClusterReading) -> list[Gate]:
@@ -31,27 +31,27 @@ def place(reading: ClusterReading, options: MaintenanceOptions) -> tuple[list[Gu
     The largest guest goes first, to a node that has its replica, or else to the one with the most free memory.
     """
     peers = {peer.name: peer for peer in reading.peers}
-    placements, crowded, tied = [], list[str](), list[str]()
+    placements, no_capacity, tied = [], list[str](), list[str]()
     guests = sorted(running_here(reading), key=lambda guest: (-guest.memory, guest.vmid))
     for guest in guests:
         # The HA manager moves its guests off a node in maintenance mode whatever the options say.
         may_stay = not guest.ha or reading.votes is None
-        if why := _obstacle(guest, options, standalone=reading.votes is None, may_stay=may_stay):
+        if reason := _obstacle(guest, options, standalone=reading.votes is None, may_stay=may_stay):
             stays = options.allow_downtime and may_stay
-            placements.append(_placement(guest, "stay" if stays else "blocked", reason=why))
-            tied += [] if stays else [f"Guest {guest.vmid}: {why}"]
-        elif fitting := [peer for peer in peers.values() if not _lack(guest, peer)]:
+            placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
+            tied += [] if stays else [f"Guest {guest.vmid}: {reason}"]
+        elif fitting := [peer for peer in peers.values() if not _shortfall(guest, peer)]:
             best = max(fitting, key=lambda peer: (peer.name in guest.replicas, _free_memory(peer)))
             peers[best.name] = _with_guest(best, guest)
             method: Method = "ha" if guest.ha else "live" if guest.kind == "qemu" else "restart"
             placements.append(_placement(guest, method, target=best.name))
         else:
-            lacks = ", ".join(f"{peer.name} lacks {_lack(guest, peer)}" for peer in list(peers.values())[:4])
-            why, stays = f"{lacks or 'No other node is online'}.", options.allow_downtime and may_stay
-            placements.append(_placement(guest, "stay" if stays else "blocked", reason=why))
-            crowded += [] if stays else [f"Guest {guest.vmid}: {why}"]
+            shortfalls = ", ".join(f"{peer.name} lacks {_shortfall(guest, peer)}" for peer in list(peers.values())[:4])
+            reason, stays = f"{shortfalls or 'No other node is online'}.", options.allow_downtime and may_stay
+            placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
+            no_capacity += [] if stays else [f"Guest {guest.vmid}: {reason}"]
     locked = [f"Guest {guest.vmid} is locked ({guest.lock})." for guest in guests if guest.lock]
-    gates = [gate("room", crowded), gate("guests", tied, "failed") if tied else gate("guests", locked)]
+    gates = [gate("room", no_capacity), gate("guests", tied, "failed") if tied else gate("guests", locked)]
     return sorted(placements, key=lambda placement: placement.vmid), gates
 
 
@@ -106,11 +106,11 @@ def _obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: boo
         return ""
     if options.allow_downtime and may_stay:
         return f"It {' and '.join(causes)}."
-    remedy = " or ".join(filter(None, (" ".join(flags), STAY if may_stay else "")))
+    remedy = " or ".join(filter(None, (" ".join(flags), DOWNTIME_OPTION if may_stay else "")))
     return f"It {' and '.join(causes)}; {f'use {remedy}' if remedy else 'stop it first'}."
 
 
-def _lack(guest: DrainGuest, peer: DrainPeer) -> str:
+def _shortfall(guest: DrainGuest, peer: DrainPeer) -> str:
     """Return what a node lacks to take a guest."""
     if guest.memory > _free_memory(peer):
         return "memory"

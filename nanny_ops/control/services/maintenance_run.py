@@ -69,12 +69,12 @@ class MaintenanceRun:
             self.progress.scope = ""
         self.emit(event, self.node)
 
-    def halt(self, node: MaintenanceNode, why: str) -> None:
+    def halt(self, node: MaintenanceNode, reason: str) -> None:
         """Stop until a user resumes or aborts; a dry run notes the reason and goes on with the next node."""
         if self.dry:
-            self.finish_node(node, "failed", why)
+            self.finish_node(node, "failed", reason)
         else:
-            self.set_state("halted", "halted", f"{node.name}, {node.step}: {why}")
+            self.set_state("halted", "halted", f"{node.name}, {node.step}: {reason}")
 
     def finish_node(self, node: MaintenanceNode, state: NodeState, reason: str) -> None:
         """End the work on a node and release its cluster."""
@@ -109,8 +109,8 @@ class MaintenanceRun:
         detail = {"state": self.progress.state, "node": name, "step": node.step if node else "", "reason": self.reason}
         detail |= {"schedule_id": order.request["schedule_id"], **more}
         names = ", ".join(item.name for item in self.progress.nodes)[:255]
-        made = change.Change(f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail)
-        change.emit(self.tx, change.Place(order.team_id, "", None, ""), [made], micros(self.now))
+        change_event = change.Change(f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail)
+        change.emit(self.tx, change.Place(order.team_id, "", None, ""), [change_event], micros(self.now))
 
     def save(self) -> Operation:
         """Store the progress if it has changed, and return the order."""

@@ -28,10 +28,10 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 
 #: Steps that may only begin within FRESH after their gates have passed, and the step that judges these gates.
 GUARDS: dict[NodeStep, NodeStep] = {"evacuate": "check", "patch": "confirm", "reboot": "confirm"}
-FRESH = timedelta(minutes=2)
+MAX_READING_AGE = timedelta(minutes=2)
 RETURNING = ("settle", "restore", "verify")
 #: Time between two readings of a closed gate, at least and at most.
-SHORTEST_RETRY, LONGEST_RETRY = timedelta(seconds=5), timedelta(minutes=1)
+MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 #: A child's end wakes its parent, unless the child has moved to another team.
 FALLBACK = timedelta(minutes=10)
 NO_TIME = "It was not expected to end in time."
@@ -52,20 +52,20 @@ REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 
 def advance(run: MaintenanceRun) -> datetime | None:
     """Go on until something must be waited for; return when to be called again at the latest."""
-    _note_window_end(run)
-    again = None
-    while again is None and run.progress.state in ("running", "aborting"):
+    _handle_window_end(run)
+    next_at = None
+    while next_at is None and run.progress.state in ("running", "aborting"):
         node = run.node
         if node is None or (run.progress.aborted_by and not node.drained):
             _end(run)
             break
         try:
-            again = _step(run, node)
+            next_at = _step(run, node)
         except REFUSALS as error:
             run.halt(node, error.message)
     if run.operation.status in OPEN and run.until is not None and run.now < run.until:
-        return min(again or run.until, run.until)
-    return again
+        return min(next_at or run.until, run.until)
+    return next_at
 
 
 def rewind(run: MaintenanceRun) -> None:
@@ -88,12 +88,12 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     if (child := run.child()) is not None:
         if child.status in OPEN:
             return run.now + FALLBACK
-        _take_result(run, node, child)
+        _handle_result(run, node, child)
         return None
     if run.progress.aborted_by and node.step not in RETURNING:
         run.go(node, "settle")
     if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > micros(run.now):
-        return min(from_micros(not_before), run.now + LONGEST_RETRY)
+        return min(from_micros(not_before), run.now + MAX_RETRY)
     latest = orders.latest_start(run, node)
     if latest is not None and latest <= run.now:
         if node.drained:
@@ -101,9 +101,9 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         else:
             run.finish_node(node, "skipped", NO_TIME)
         return None
-    if node.step == "check" and (why := members.why_busy(run, node) or _hold_cluster(run, node)):
-        run.reason = f"{node.name}: waiting. {why}"
-        return run.now + 3 * SHORTEST_RETRY
+    if node.step == "check" and (reason := members.busy_reason(run, node) or _hold_cluster(run, node)):
+        run.reason = f"{node.name}: waiting. {reason}"
+        return run.now + 3 * MIN_RETRY
     _place(run, node, latest)
     return None
 
@@ -119,7 +119,11 @@ def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> str:
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) -> None:
-    wait = FRESH if node.step in GUARDS or run.dry else max(FRESH, timedelta(seconds=run.request.wait_seconds))
+    wait = (
+        MAX_READING_AGE
+        if node.step in GUARDS or run.dry
+        else max(MAX_READING_AGE, timedelta(seconds=run.request.wait_seconds))
+    )
     expires = min(run.now + wait, latest or run.now + wait)
     child = operations.create(run.tx, replace(orders.draft(run, node, node.step), expires_at=micros(expires)))
     run.progress.child_id = node.orders[node.step] = child.id
@@ -129,26 +133,26 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         run.emit("step", node, operation_id=child.id)
 
 
-def _take_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
-    never_began = child.outcome == Outcome.EXPIRED and child.started_at is None
+def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
     if run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
         run.go(node, "settle")
-    elif never_began or child.outcome == Outcome.BLOCKED:
+    elif never_started or child.outcome == Outcome.BLOCKED:
         run.progress.waiting_since = run.progress.waiting_since or child.created_at
         run.go(node, GUARDS.get(node.step, node.step))
         _wait(run, node, child.reason)
     elif child.request.get("action") == "check" and child.outcome in GOOD:
-        _take_reading(run, node, child)
+        _handle_reading(run, node, child)
     elif child.outcome in GOOD:
         run.progress.waiting_since = None
-        _take_success(run, node, child)
+        _handle_success(run, node, child)
     elif node.step == "scan" and child.outcome == Outcome.QUARANTINED and run.request.policy.repair and not run.dry:
         run.go(node, "check")
     else:
         run.halt(node, f"{child.id} ended as {child.outcome}. {child.reason}".strip())
 
 
-def _take_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
     if child.kind == "patch":
         node.package_count = (child.result or {}).get("package_count")
         node.reboot_required = (patches.report_of(run.tx, child.id) or {}).get("reboot_required")
@@ -175,11 +179,11 @@ def _take_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) 
             run.go(node, "verify")
 
 
-def _take_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
     if not (body := (child.result or {}).get("reading")):
         run.halt(node, "The agent has sent no reading of the cluster.")
         return
-    if from_micros(child.started_at or child.updated_at) < run.now - FRESH:
+    if from_micros(child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
         run.progress.waiting_since = run.progress.waiting_since or micros(run.now)
         _wait(run, node, "The reading of the cluster is too old.")
         return
@@ -247,24 +251,24 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
             run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
 
 
-def _wait(run: MaintenanceRun, node: MaintenanceNode, why: str) -> None:
+def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
     """Repeat the current step later, or halt if it has been waited for long enough."""
     progress = run.progress
     progress.waiting_since, progress.child_id = progress.waiting_since or micros(run.now), ""
     waited = run.now - from_micros(progress.waiting_since)
     left = timedelta(seconds=run.request.wait_seconds) - waited
     if run.dry or left <= timedelta(0):
-        run.halt(node, why)
+        run.halt(node, reason)
         return
-    run.reason = f"{node.name}: waiting. {why}"
-    progress.retry_at = micros(run.now + min(max(SHORTEST_RETRY, waited / 2), LONGEST_RETRY, left))
+    run.reason = f"{node.name}: waiting. {reason}"
+    progress.retry_at = micros(run.now + min(max(MIN_RETRY, waited / 2), MAX_RETRY, left))
 
 
 def _describe(gates: list[Gate]) -> str:
     return " ".join(f"Gate {item.name} ({item.state}): {item.reason}" for item in gates if item.state != "ok")
 
 
-def _note_window_end(run: MaintenanceRun) -> None:
+def _handle_window_end(run: MaintenanceRun) -> None:
     """Report an overrun once; end a maintenance that rests with nothing changed, so that the next window can run."""
     node = run.node
     if run.until is None or run.now < run.until or node is None:

@@ -16,9 +16,9 @@ from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
 from nanny_ops.protocol.metrics import SystemMetrics
 
 #: Tolerance for clocks that are ahead.
-AHEAD = timedelta(minutes=10)
+MAX_CLOCK_SKEW = timedelta(minutes=10)
 #: Maximum number of agents whose description is cached; others are written again with each reading.
-REMEMBERED = 20_000
+CACHE_SIZE = 20_000
 
 Description = tuple[str, str, str, str, str, str, list[str], list[str]]
 
@@ -65,7 +65,10 @@ class Readings:
         if self._known.get(agent.id) != described:
             await database.write(lambda tx: agents.change(tx, agent.id, **_columns(described)))
             self._remember(agent.id, described)
-        rows = [(store.adding(on_sqlite=database.sqlite), row), (agents.SEEN, {"agent": agent.id, "seen": received})]
+        rows = [
+            (store.insert_statement(on_sqlite=database.sqlite), row),
+            (agents.SEEN, {"agent": agent.id, "seen": received}),
+        ]
         if reading.policy is not None:
             policy_row = policy.row(agent.id, agent.team_id, reading.policy, instant)
             rows.append((policies.insert_statement(on_sqlite=database.sqlite), policy_row))
@@ -73,7 +76,7 @@ class Readings:
 
     def _remember(self, agent_id: str, described: Description) -> None:
         self._known[agent_id] = described
-        if len(self._known) > REMEMBERED:
+        if len(self._known) > CACHE_SIZE:
             self._known.popitem(last=False)
 
 
@@ -109,7 +112,7 @@ def _instant(text: str, now: datetime) -> datetime:
         at = parse_stamp(text)
     except ValidationFailed as error:
         raise ValidationFailed(f"timestamp: {error.message}", field="timestamp") from None
-    if at > now + AHEAD:
+    if at > now + MAX_CLOCK_SKEW:
         raise ValidationFailed(
             f"timestamp: '{text}' is more than ten minutes in the future; check the machine's clock.", field="timestamp"
         )

@@ -21,7 +21,7 @@ from nanny_ops.protocol.window import LONGEST, Occurrence, WindowRequest
 #: How far ahead an occurrence is searched; a leap day on a given weekday takes 28 years.
 HORIZON = timedelta(days=30 * 366)
 #: Occurrences that are compared to find an overlap: more than a year of daily windows.
-COMPARED = 400
+MAX_COMPARED = 400
 RULES = ("cron", "rrule", "at", "calendar")
 
 
@@ -88,8 +88,8 @@ class Occurrences:
         """Return the open occurrence, of several the last to start; with ``suppressed`` also one in a blackout."""
         longest = self._duration or timedelta(seconds=LONGEST)
         # A short look back first, since a long window of a frequent rule has thousands of open occurrences.
-        for back in sorted({min(longest, timedelta(minutes=5)), longest}):
-            spans = self.after(now - back) if suppressed else self.allowed_after(now - back)
+        for lookbacks in sorted({min(longest, timedelta(minutes=5)), longest}):
+            spans = self.after(now - lookbacks) if suppressed else self.allowed_after(now - lookbacks)
             if found := [span for span in takewhile(lambda span: span.start <= now, spans) if now < span.end]:
                 return found[-1]
         return None
@@ -101,13 +101,13 @@ class Occurrences:
 
     def find_overlap(self, other: "Occurrences", now: datetime) -> datetime | None:
         """Return the first time from now on at which both windows are open."""
-        for _ in range(COMPARED):
-            mine = next(self.upcoming(now), None)
-            theirs = mine and next(other.upcoming(max(now, mine.start)), None)
-            if mine is None or theirs is None:
+        for _ in range(MAX_COMPARED):
+            own = next(self.upcoming(now), None)
+            foreign = own and next(other.upcoming(max(now, own.start)), None)
+            if own is None or foreign is None:
                 break
-            now = max(now, mine.start, theirs.start)
-            if now < mine.end:
+            now = max(now, own.start, foreign.start)
+            if now < own.end:
                 return now
             if now.year > local_time.LAST_YEAR:
                 break

@@ -69,7 +69,7 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
 
 def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.Place]:
     """Place the orders that agents hold for a run; return their targets, with those that agents have reported."""
-    held = store.having(tx, schedule_id=schedule.id, occurrence=run.occurrence)
+    held = store.filter_by(tx, schedule_id=schedule.id, occurrence=run.occurrence)
     done = {item.place for item in held if order_store.find(tx, item.id)}
     ids = {(item.agent_id, item.place): item.id for item in held if item.place not in done}
     for draft in drafts(tx, schedule, now) if ids and schedule.offline else ():

@@ -47,7 +47,7 @@ from nanny_ops.protocol.offline_schedule import (
 from nanny_ops.protocol.operation import OPEN, AckAnswer
 
 #: An agent holds the next occurrences of each schedule within some time, and a limited number of orders.
-OCCURRENCES, AHEAD, MOST_ORDERS = 7, timedelta(days=35), 1000
+OCCURRENCES, HORIZON, MAX_ORDERS = 7, timedelta(days=35), 1000
 #: Seconds after which the schedule is signed again, for guests that have changed.
 REISSUE = 1800
 
@@ -66,7 +66,7 @@ def issue(tx: Tx, agent: HostAgent, signer: Signer, now: datetime) -> SignedSche
     """Return the signed schedule of an agent, and remember its orders."""
     definition.lock(tx, agent.team_id)
     found = [item for schedule in _schedules(tx, agent) for item in _orders(tx, agent, schedule, now)]
-    held = sorted(found, key=lambda item: item.occurrence)[:MOST_ORDERS]
+    held = sorted(found, key=lambda item: item.occurrence)[:MAX_ORDERS]
     store.put(tx, held)
     document = msgspec.json.encode(_to_schedule(tx, agent, held, signer.key_id)).decode()
     signed = signer.sign(schedule_message(agent.id, document))
@@ -76,7 +76,7 @@ def issue(tx: Tx, agent: HostAgent, signer: Signer, now: datetime) -> SignedSche
 def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: datetime) -> AckAnswer:
     """Record an order that an agent has started from its schedule; idempotent. Raises NotFound, ValidationFailed."""
     definition.lock(tx, agent.team_id)
-    held = next(iter(store.having(tx, id=order_id, agent_id=agent.id)), None)
+    held = next(iter(store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
     if held is None:
         raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
     started_at = min(micros(now), max(held.occurrence, micros(parse_stamp(start.started_at))))
@@ -94,7 +94,7 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
 
 
 def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
-    for schedule in schedules.having(tx, team_id=agent.team_id, offline=True):
+    for schedule in schedules.filter_by(tx, team_id=agent.team_id, offline=True):
         progress = rollouts.open_of_schedule(tx, schedule.id)
         if progress is None or progress.state not in schedule_work.STOPPED:
             yield schedule
@@ -110,11 +110,11 @@ def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iter
     schedule = _advance_if_due(tx, schedule, now)
     drafts = offline_order.drafts(tx, schedule, now, agent.id)
     if (run := runs.get_open(tx, schedule.id)) is not None and run.occurrence is not None:
-        for held in store.having(tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence):
+        for held in store.filter_by(tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence):
             if (order := order_store.find(tx, held.id)) is not None and order.status in OPEN:
                 yield held
     spans = islice(schedule_span.planned(schedule, occurrence.load(tx, schedule.window_id), now), OCCURRENCES)
-    for span in takewhile(lambda span: span.start < now + AHEAD, spans):
+    for span in takewhile(lambda span: span.start < now + HORIZON, spans):
         start, end = micros(span.start), micros(span.end)
         for place, order, needs in drafts:
             if start + needs < end:

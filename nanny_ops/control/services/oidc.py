@@ -58,7 +58,7 @@ async def discover(settings: Settings, seconds: float = remote_json.TIMEOUT) -> 
     issuer = settings.oidc_issuer.rstrip("/")
     if not (settings.oidc_client_id and issuer):
         raise Misconfigured("Single sign-on is off: set oidc_issuer and oidc_client_id, or POST e-mail and password.")
-    _demand_tls(issuer)
+    _require_tls(issuer)
     found = await remote_json.request(NAME, f"{issuer}/.well-known/openid-configuration", seconds=seconds)
     try:
         provider = msgspec.convert(found, Provider)
@@ -66,7 +66,7 @@ async def discover(settings: Settings, seconds: float = remote_json.TIMEOUT) -> 
         raise ServiceFailed(f"{NAME} has invalid metadata: {error}.") from None
     if provider.issuer.rstrip("/") != issuer:
         raise Misconfigured(f"{NAME} calls itself {provider.issuer[:200]}; oidc_issuer must be the same.")
-    _demand_tls(provider.authorization_endpoint, provider.token_endpoint, provider.jwks_uri)
+    _require_tls(provider.authorization_endpoint, provider.token_endpoint, provider.jwks_uri)
     return provider
 
 
@@ -94,7 +94,7 @@ async def identify(settings: Settings, attempt: Attempt, code: str, now: datetim
     subject = claims["sub"]
     is_complete = "email" in claims and ("email_verified" in claims or settings.oidc_trust_email)
     if not is_complete and provider.userinfo_endpoint:  # some providers keep the ID token minimal
-        _demand_tls(provider.userinfo_endpoint)
+        _require_tls(provider.userinfo_endpoint)
         headers = {"Authorization": f"Bearer {tokens.get('access_token')}"}
         claims = await remote_json.request(NAME, provider.userinfo_endpoint, headers=headers)
         if claims.get("sub") != subject:
@@ -142,7 +142,7 @@ async def _exchange(settings: Settings, provider: Provider, attempt: Attempt, co
         raise
 
 
-def _demand_tls(*urls: str) -> None:
+def _require_tls(*urls: str) -> None:
     for url in urls:
         origin = urlsplit(origin_of(url))
         if origin.scheme != "https" and not is_loopback(origin.hostname or ""):

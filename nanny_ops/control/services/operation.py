@@ -22,7 +22,7 @@ from nanny_ops.protocol.realtime import Action
 log = structlog.get_logger()
 #: Maximum operations expired per sweep; bounds the writer's time.
 SWEEP = 200
-UNPROVED = (
+UNCONFIRMED_REBOOT = (
     "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
     "whether it did. A report of the next hour that shows it is still accepted."
 )
@@ -171,7 +171,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 def expire(tx: Tx, operation: Operation, now: datetime) -> Operation:
     """End an overdue operation; the reason names the step that did not happen in time."""
     if operation.kind == "reboot" and operation.status == Status.RUNNING:
-        reason = UNREPORTED if operation.claim else UNPROVED
+        reason = UNREPORTED if operation.claim else UNCONFIRMED_REBOOT
         return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=reason)
     reason = {
         Status.PENDING: "The agent did not fetch it in time.",

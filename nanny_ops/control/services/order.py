@@ -21,7 +21,7 @@ from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.operation import GOOD, MOVES, AnyKind, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 
-LONGEST_EXPIRY = timedelta(days=30)
+MAX_EXPIRY = timedelta(days=30)
 
 
 def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: datetime) -> tuple[Operation, bool]:
@@ -43,12 +43,12 @@ def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
     handler = order_kind.find(kind)
-    made = handler.draft(tx, person, agent, request, now)
+    draft = handler.draft(tx, person, agent, request, now)
     expires_at = parse_expiry(getattr(request, "expires_at", ""), now, handler.lifetime)
-    return build(kind, agent, made, person.id, expires_at, now)
+    return build(kind, agent, draft, person.id, expires_at, now)
 
 
-def build(kind: AnyKind, agent: Agent, made: Draft, created_by: str, expires_at: datetime, now: datetime) -> Operation:
+def build(kind: AnyKind, agent: Agent, draft: Draft, created_by: str, expires_at: datetime, now: datetime) -> Operation:
     """Return a new order that its agent must start before ``expires_at``; not yet stored."""
     return Operation(
         id=f"{order_kind.find(kind).id_prefix or kind}-{uuid.uuid4()}",
@@ -56,10 +56,10 @@ def build(kind: AnyKind, agent: Agent, made: Draft, created_by: str, expires_at:
         agent_id=agent.id,
         kind=kind,
         status="pending",
-        target=made.target,
-        request=made.spec,
-        vmid=made.vmid,
-        script_id=made.script_id,
+        target=draft.target,
+        request=draft.spec,
+        vmid=draft.vmid,
+        script_id=draft.script_id,
         created_by=created_by,
         created_at=micros(now),
         updated_at=micros(now),
@@ -84,7 +84,7 @@ def parse_expiry(expires_at: str, now: datetime, default: timedelta) -> datetime
         found = parse_stamp(expires_at)
     except ValidationFailed as error:
         raise ValidationFailed(f"expires_at: {error.message}", field="expires_at") from None
-    if not now < found <= now + LONGEST_EXPIRY:
+    if not now < found <= now + MAX_EXPIRY:
         raise ValidationFailed("expires_at must be in the future, at most 30 days from now.", field="expires_at")
     return found
 
@@ -131,7 +131,7 @@ def end(
         raise NotFound(f"There is no order '{order_id[:64]}' that takes such a result.")
     lease.check(operation, result.lease, result.claim)
     outcome = result.outcome if result.outcome in set(Outcome) else Outcome.AGENT_ERROR.value
-    kept = handler.read_result(result, good=outcome in GOOD)
+    kept = handler.read_result(result, succeeded=outcome in GOOD)
     to = Status.COMPLETED if outcome in GOOD else Status.FAILED
     if operation.result is not None or to not in MOVES[Status(operation.status)]:
         return operation, False
@@ -151,5 +151,5 @@ def find_repeated(tx: Tx, kind: AnyKind, idempotency: RequestKey, now: datetime)
     """Return the order that the same request with the same key made before. Raises Conflict for another request."""
     earlier = store.by_request_key(tx, idempotency.name, request_key.since(now)) if idempotency.name else None
     if earlier is not None:
-        idempotency.demand_same(earlier.request_digest if earlier.kind == kind else None)
+        idempotency.require_same(earlier.request_digest if earlier.kind == kind else None)
     return earlier

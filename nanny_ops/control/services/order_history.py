@@ -32,10 +32,10 @@ class NamedOrder:
     author: str
 
 
-def visible(who: Person, kind: str = "", *, scans: bool = False, **narrower: Any) -> store.Filter:
+def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> store.Filter:
     """Return the filter for a person's teams, by default without scheduled scans."""
     kinds = [name for name in KINDS if kind in ("", name)]
-    return store.Filter(teams=list(who.teams), kinds=kinds, not_by="" if scans else SCAN_AUTHOR, **narrower)
+    return store.Filter(teams=list(person.teams), kinds=kinds, not_by="" if scans else SCAN_AUTHOR, **filters)
 
 
 def page(tx: Tx, wanted: store.Filter, limit: int, offset: int = 0) -> tuple[list[NamedOrder], int]:
@@ -46,7 +46,7 @@ def page(tx: Tx, wanted: store.Filter, limit: int, offset: int = 0) -> tuple[lis
 
 def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
     """Look up the names for a page of orders."""
-    known = agents.some(tx, {order.agent_id for order in found})
+    known = agents.get_many(tx, {order.agent_id for order in found})
     authors = {key: author_of(tx, key) for key in {order.created_by for order in found}}
     named = []
     for order in found:

@@ -105,8 +105,8 @@ class OrderKind(Generic[Request, Result, Response]):
             )
         target = order_target.find(tx, agent, generic.vmid)
         script = scripts.named(tx, generic.script_id, [agent.team_id])
-        policy.demand(tx, agent, self.name, target.vmid, now, scripts=[script])
-        spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESSED}
+        policy.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
+        spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESS_FIELDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
 
     def to_record(self, operation: Operation) -> object:
@@ -141,9 +141,9 @@ class OrderKind(Generic[Request, Result, Response]):
         del tx, now
         return self.to_response(operation)
 
-    def read_result(self, result: Result, *, good: bool) -> dict[str, Any]:
-        """Return the fields of a result to store; ``good`` says whether it is a success. Raises ValidationFailed."""
-        del good
+    def read_result(self, result: Result, *, succeeded: bool) -> dict[str, Any]:
+        """Return the fields of a result to store; ``succeeded`` is true for a good outcome. Raises ValidationFailed."""
+        del succeeded
         return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
 
     def on_end(self, tx: Tx, operation: Operation, result: Result, now: datetime) -> None:
@@ -165,7 +165,7 @@ WAITS = "It waits: "
 #: Fields of every result, kept in columns of their own.
 COMMON = frozenset({"outcome", "reason", "lease", "claim"})
 #: Fields of a request that give the order's agent and expiry.
-ADDRESSED = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
+ADDRESS_FIELDS = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
 NAMES: tuple[AnyKind, ...] = get_args(AnyKind)
 
 

@@ -24,9 +24,9 @@ from nanny_ops.protocol.schedule import Schedule
 #: How long a failure needs attention: one from Friday night is still shown on Monday.
 FAILURES_FOR = timedelta(days=3)
 #: Examples of each kind.
-SHOWN = 5
+MAX_SHOWN = 5
 #: States in which a rollout waits for a person, and the schedules that are read.
-STOPPED, MOST_SCHEDULES = ("halted", "awaiting_approval", "paused"), 200
+STOPPED, MAX_SCHEDULES = ("halted", "awaiting_approval", "paused"), 200
 
 
 @dataclass(frozen=True)
@@ -48,30 +48,30 @@ class Overview:
     last_day: dict[str, int]
 
 
-def load(tx: Tx, who: Person, settings: Settings, now: datetime) -> Overview:
+def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     """Return the overview."""
-    active = [agent for agent in agents.page(tx, who.teams, upkeep.EVERY, 0)[0] if agent.status != "revoked"]
+    active = [agent for agent in agents.page(tx, person.teams, upkeep.MAX_ROWS, 0)[0] if agent.status != "revoked"]
     doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
     resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
-    failures, count = orders.standing_failures(tx, order_history.visible(who), micros(now - FAILURES_FOR), SHOWN)
-    last_day = order_history.visible(who, since=micros(now - timedelta(days=1)))
-    maintenances, _ = order_history.page(tx, order_history.visible(who, "maintenance", state="open"), fleet.MOST)
-    tasks = fleet.tasks(tx, who, SHOWN, 0, TaskFilter(), now).items
+    failures, count = orders.standing_failures(tx, order_history.visible(person), micros(now - FAILURES_FOR), MAX_SHOWN)
+    last_day = order_history.visible(person, since=micros(now - timedelta(days=1)))
+    maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
+    tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
     return Overview(
-        clusters=fleet.clusters(tx, who, fleet.MOST, 0, "", now).items,
-        nodes=fleet.nodes(tx, who, fleet.MOST, 0, "", "", now, gone=False).items,
-        full_storages=fleet.storages(tx, who, fleet.MOST, 0, StorageFilter(full=True), now).items,
+        clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
+        nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
+        full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
         agents=[
             agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id))
             for row in active
         ],
         hosts=upkeep.assess(tx, active, (), (), now),
-        rollouts=[row for state in STOPPED for row in rollout_view.page(tx, who, SHOWN, 0, state=state)[0]],
+        rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
-        schedules=schedule_view.page(tx, who, MOST_SCHEDULES, 0, "", now)[0],
+        schedules=schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)[0],
         failures=order_history.with_names(tx, failures),
         failure_count=count,
-        recent=order_history.page(tx, last_day, SHOWN)[0],
+        recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
         last_day=orders.count_by_status(tx, last_day),
     )

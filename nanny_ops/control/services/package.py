@@ -35,7 +35,7 @@ def remember(tx: Tx, operation: Operation, changes: Iterable[PackageChange], now
     store.drop(tx, operation.agent_id, operation.target, gone)
     kept = [change for change in reported.values() if change.action not in GONE]
     store.remember(tx, [_row(operation, change, planned=planned, now=now) for change in kept])
-    if planned and is_whole(operation):
+    if planned and covers_all_packages(operation):
         unsettled = {*reported, *options.excluded(operation.request)}  # a run does not report excluded packages
         store.settle(tx, operation.agent_id, operation.target, unsettled, operation.id, micros(now))
 
@@ -48,7 +48,9 @@ class Page:
     total: int
 
 
-def find(tx: Tx, who: Person, wanted: store.Wanted, below: str | None, limit: int, offset: int, now: datetime) -> Page:
+def find(
+    tx: Tx, person: Person, wanted: store.PackageFilter, below: str | None, limit: int, offset: int, now: datetime
+) -> Page:
     """Find the hosts and guests with a package; ``below`` selects installed versions that are older.
 
     Versions that cannot be compared are included. Raises ValidationFailed for an invalid ``below``.
@@ -56,7 +58,7 @@ def find(tx: Tx, who: Person, wanted: store.Wanted, below: str | None, limit: in
     bound = None if below is None else _version(below)
     if below is not None and bound is None:
         raise ValidationFailed(f"below: '{below}' is not a valid Debian package version.", field="below")
-    found = store.sightings(tx, who.teams, wanted)
+    found = store.list_targets(tx, person.teams, wanted)
     if bound is not None:
         older = {version for version in {row.installed for row in found} if version and _is_below(version, bound)}
         found = [row for row in found if row.installed in older]
@@ -75,7 +77,7 @@ def _is_below(installed: str, bound: DebianVersion) -> bool:
     return version is None or bool(version < bound)
 
 
-def _to_response(row: store.Sighting, now: datetime) -> dict[str, Any]:
+def _to_response(row: store.PackageOnTarget, now: datetime) -> dict[str, Any]:
     return {
         **{name: getattr(row, name) for name in ("name", "installed", "candidate", "security", "target")},
         "pending": bool(row.installed) and row.installed != row.candidate,
@@ -105,7 +107,7 @@ def _row(operation: Operation, change: PackageChange, *, planned: bool, now: dat
     )
 
 
-def is_whole(operation: Operation) -> bool:
+def covers_all_packages(operation: Operation) -> bool:
     """Check whether the order covered all packages; if not, a missing package means nothing."""
     spec = operation.request
     return not (spec.get("only") or spec.get("security_only"))

@@ -14,7 +14,7 @@ from nanny_ops.control.store import package_exception as store
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package_exception import Held
+from nanny_ops.control.store.package_exception import HeldPackage
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
 from nanny_ops.protocol.operation import Status
@@ -36,14 +36,14 @@ class Reach:
     running: list[Unreached]
 
 
-def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tuple[Held, bool]:
+def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tuple[HeldPackage, bool]:
     """Add an exception, also for waiting orders; return it, and whether it is new.
 
     An active exception with the same package, object, reason and end is returned instead. Raises
     ValidationFailed, NotFound, Forbidden.
     """
     _check(request)
-    row = Held(
+    row = HeldPackage(
         id=f"exception-{uuid.uuid4()}",
         team_id=_team(tx, person, request),
         scope=request.scope,
@@ -66,7 +66,7 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
     return row, True
 
 
-def visible(tx: Tx, person: Person, key: str) -> Held:
+def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
     """Return an exception of one of the person's teams. Raises NotFound."""
     found = store.get(tx, key, person.teams)
     if found is None:
@@ -74,7 +74,7 @@ def visible(tx: Tx, person: Person, key: str) -> Held:
     return found
 
 
-def remove(tx: Tx, person: Person, key: str, now: datetime) -> Held:
+def remove(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
     """End an exception, also for waiting orders; running ones keep it. Idempotent.
 
     Raises NotFound, Forbidden.
@@ -88,19 +88,19 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> Held:
     return visible(tx, person, key)
 
 
-def reach(tx: Tx, row: Held, now: datetime) -> Reach:
+def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
     """Return the number of waiting orders that a change affects, and the running orders that it does not."""
     held = row.removed_at is None  # or it was removed; another exception may still hold the package back
     found = hold.current(tx, hold.open_in(tx, row.team_id, [row]), now)
-    as_meant = [(row.package in options.excluded(order.request)) == held for order in found]
-    both = list(zip(found, as_meant, strict=True))
+    matches = [(row.package in options.excluded(order.request)) == held for order in found]
+    both = list(zip(found, matches, strict=True))
     waiting = [order for order, fits in both if fits and order.status != Status.RUNNING]
     return Reach(
         len(waiting), [_unreached(order) for order, fits in both if not fits and order.status == Status.RUNNING]
     )
 
 
-def to_response(row: Held, now: datetime, reached: Reach | None = None) -> PackageException:
+def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:
     """Return an exception as the API shows it; ``reached`` only after a change."""
     expired = row.expires_at is not None and row.expires_at <= micros(now)
     named = {field: "" for field in OBJECTS.values() if field}
@@ -174,12 +174,12 @@ def _expiry(text: str, now: datetime) -> int | None:
     return micros(at)
 
 
-def _emit(tx: Tx, row: Held, verb: str, now: datetime) -> None:
+def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
     detail = {"package": row.package, "scope": row.scope, "object": row.object, "reason": row.reason}
     audit.note(tx, f"exception.{verb}", row.id, now, row.team_id, **detail)
     kind = "exception.added" if verb == "create" else "exception.removed"
-    happened = change.Change(kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id})
-    change.emit(tx, change.Place(row.team_id, "", None, ""), [happened], micros(now))
+    event = change.Change(kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id})
+    change.emit(tx, change.Place(row.team_id, "", None, ""), [event], micros(now))
 
 
 def _unreached(order: Operation) -> Unreached:
@@ -187,5 +187,5 @@ def _unreached(order: Operation) -> Unreached:
     return Unreached(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
 
 
-def _scope(row: Held) -> HoldScope:
+def _scope(row: HeldPackage) -> HoldScope:
     return next(scope for scope in OBJECTS if scope == row.scope)

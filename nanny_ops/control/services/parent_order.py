@@ -24,8 +24,8 @@ def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> Operation | N
     parent = store.get(tx, order_id, None, [team_id])
     if parent is None or parent.status not in OPEN:
         return None
-    if (again := order_kind.find(parent.kind).advance(tx, parent, now)) is not None:
-        wakeup.add(tx, parent, micros(again))
+    if (next_at := order_kind.find(parent.kind).advance(tx, parent, now)) is not None:
+        wakeup.add(tx, parent, micros(next_at))
         return None
     after = store.find(tx, order_id)
     return after if after is not None and after.status not in OPEN else None
@@ -51,7 +51,7 @@ def wake_parent(tx: Tx, child: Operation, now: datetime) -> None:
         wakeup.add_by_id(tx, parent_id, child.team_id, micros(now))
 
 
-def why_wait(tx: Tx, child: Operation, now: datetime) -> str:
+def wait_reason(tx: Tx, child: Operation, now: datetime) -> str:
     """Return why an order's parent does not let it begin now; empty if it may."""
     parent = store.find(tx, parent_id) if (parent_id := _parent_id(child)) else None
     return "" if parent is None else order_kind.find(parent.kind).admit(tx, parent, child, now)

@@ -30,7 +30,7 @@ from nanny_ops.control.store import snapshot as snapshots
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package_exception import Tagged
+from nanny_ops.control.store.package_exception import TaggedGuest
 from nanny_ops.control.store.script import Script
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
@@ -53,7 +53,7 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.realtime import PATCH_OPERATIONS
 
 #: Fields that are stored for every order, beside its options.
-KEPT = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
+SPEC_FIELDS = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
 
 
 class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
@@ -67,26 +67,26 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
         """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
-        return options.settled(request, settings.snapshot_keep, settings.snapshot_max_age_hours)
+        return options.with_defaults(request, settings.snapshot_keep, settings.snapshot_max_age_hours)
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
         """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
         check_arguments(request)
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         options.check(tx, request, target.name, agent.team_id)
-        options.demand(agent, request, target.name)
-        place = Tagged(target.guest.id, target.guest.tags) if target.guest is not None else None
+        options.require_support(agent, request, target.name)
+        place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(exceptions.active(tx, agent.team_id, micros(now)), agent, place, target.name)
         if request.as_shown:
-            request = preview.followed(tx, person, request, target.name, held)
-        spec = _without({**{name: getattr(request, name) for name in KEPT}, **options.to_stored(request)}, held)
+            request = preview.apply_dry_run(tx, person, request, target.name, held)
+        spec = _without({**{name: getattr(request, name) for name in SPEC_FIELDS}, **options.to_stored(request)}, held)
         if request.as_shown:
             spec["as_shown"] = request.as_shown
         if agent.dialect == NANNYAGENT:
-            options.demand_one_argument(spec)
+            options.require_one_argument(spec)
         script = _choose_script(tx, agent, target, request.script_id)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
-        policy.demand(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
+        policy.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
 
     def to_record(self, operation: Operation) -> PatchRecord:
@@ -213,7 +213,7 @@ def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
     if shield is None or not shield.name or operation.vmid is None:
         return report
     row = snapshots.named(tx, upkeep.place(tx, operation)[0], operation.vmid, shield.kind, shield.name)
-    gone = row is not None and row.state not in snapshots.LIVING
+    gone = row is not None and row.state not in snapshots.EXISTING_STATES
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
 
 
@@ -251,5 +251,5 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Scri
         families = guest_system.system_names(guest) or families
     words = upkeep.system_names(tx, agent, target.name, families)
     if guest is not None and guest.kind == "qemu" and not named(words):
-        raise NoScriptForTarget(f"{guest_system.why_unknown(tx, guest)} Or name a script with script_id.")
+        raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
     return scripts.for_families(tx, words)

@@ -26,9 +26,9 @@ from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
 
 #: Maximum orders per batch: they are written in one transaction, which blocks other writes.
-MOST = 1000
+MAX_TARGETS = 1000
 #: Orders cancelled per transaction, so that other writes can run in between.
-CANCELLED_AT_ONCE = 100
+CANCEL_BATCH = 100
 #: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty string.
 Picked = Mapping[tuple[str, str], str]
 
@@ -55,19 +55,20 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     team_id = _team(person, request)
     idempotency = request_key.read(person, key, request)
     if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
-        idempotency.demand_same(earlier.request_digest)
+        idempotency.require_same(earlier.request_digest)
         return Plan(earlier, repeated=True)
     if not request.all and selection.is_empty(request.select):
         raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
     patch.check_arguments(request.order)
     options.check(tx, request.order, "lxc:0", team_id)
-    order.parse_expiry(request.order.expires_at, now, order.LONGEST_EXPIRY)
+    order.parse_expiry(request.order.expires_at, now, order.MAX_EXPIRY)
     chosen = selection.choose(
         tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
     )
-    if len(chosen.targets) > MOST:
+    if len(chosen.targets) > MAX_TARGETS:
         raise ValidationFailed(
-            f"select: {len(chosen.targets)} targets match, and a batch may have {MOST}; narrow it down.", field="select"
+            f"select: {len(chosen.targets)} targets match, and a batch may have {MAX_TARGETS}; narrow it down.",
+            field="select",
         )
     batch_id = f"batch-{uuid.uuid4()}"
     selection.read_ahead(tx, team_id, chosen.targets)
@@ -96,9 +97,9 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
     if batch.request_key:
         earlier = store.by_request_key(tx, batch.request_key, request_key.since(now))
         if earlier is not None:
-            RequestKey(batch.request_key, batch.request_digest or "").demand_same(earlier.request_digest)
+            RequestKey(batch.request_key, batch.request_digest or "").require_same(earlier.request_digest)
             return Plan(earlier, repeated=True)
-    known = agents.some(tx, {item.agent_id for item in orders})
+    known = agents.get_many(tx, {item.agent_id for item in orders})
     for item in known.values():
         if item.status == "revoked" or item.team_id != batch.team_id:
             raise Conflict(f"The agent on {item.hostname} was revoked or moved just now; place the batch again.")
@@ -128,12 +129,12 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
     batch = visible(tx, person, key)
     person.require(batch.team_id, "operator", "patch")
     reason = f"Cancelled with its batch by {person.email}."
-    found = store.open_orders(tx, batch.id, CANCELLED_AT_ONCE)
-    known = agents.some(tx, {item.agent_id for item in found})
+    found = store.open_orders(tx, batch.id, CANCEL_BATCH)
+    known = agents.get_many(tx, {item.agent_id for item in found})
     with tx.together():
         tx.read_ahead({("agent", key): item for key, item in known.items()})
         ended = [operations.cancel(tx, item, reason, now) for item in found]
-    more = len(found) == CANCELLED_AT_ONCE
+    more = len(found) == CANCEL_BATCH
     if batch.cancelled_at is None and not more:
         store.cancel(tx, batch.id, micros(now))
         audit.note(tx, "batch.cancel", batch.id, now, batch.team_id, cancelled=before + len(ended))
@@ -199,16 +200,16 @@ def _orders(
         vmid = "" if target.guest is None else f"{target.guest.kind}-{target.guest.vmid}"
         request = PatchRequest(**fields, agent_id=target.agent.id, vmid=vmid, as_shown=picked.get(target.place, ""))
         try:
-            made = order.draft(tx, person, "patch", target.agent, request, now)
+            draft = order.draft(tx, person, "patch", target.agent, request, now)
         except NoScriptForTarget as error:
             refused.append(selection.skipped(target, "no_script", error.message))
         except (Conflict, ValidationFailed) as error:
             refused.append(selection.skipped(target, "refused", error.message))
         else:
-            named = {**made.request, "name": target.name, "node": target.node}
+            named = {**draft.request, "name": target.name, "node": target.node}
             # The oldest goes first: microseconds keep the order of the selection.
-            at = made.created_at + len(placed)
-            placed.append((target, replace(made, batch_id=batch_id, request=named, created_at=at)))
+            at = draft.created_at + len(placed)
+            placed.append((target, replace(draft, batch_id=batch_id, request=named, created_at=at)))
     return placed, refused
 
 
@@ -222,8 +223,8 @@ def preview(planned: Plan) -> PatchBatch:
 
 
 def _emit(tx: Tx, batch: Batch, kind: str, now: datetime, **detail: Any) -> None:
-    happened = change.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
-    change.emit(tx, change.Place(batch.team_id, "", None, ""), [happened], micros(now))
+    event = change.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
+    change.emit(tx, change.Place(batch.team_id, "", None, ""), [event], micros(now))
 
 
 def _target(operation: Operation) -> BatchTarget:

@@ -71,11 +71,11 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
     return {name: FEATURES[name] for name, wanted in requested.items() if wanted}
 
 
-def demand(agent: Agent, options: PatchOptions, target: str) -> None:
+def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
     """Raise Conflict unless the agent supports everything that an order needs."""
     # An agent of the older dialect accepts whatever fits into its one argument.
-    able = {SCRIPT_OPTIONS} if agent.dialect == NANNYAGENT else set(agent.features)
-    missing = {name: what for name, what in needed(options, target).items() if name not in able}
+    capable = {SCRIPT_OPTIONS} if agent.dialect == NANNYAGENT else set(agent.features)
+    missing = {name: subject for name, subject in needed(options, target).items() if name not in capable}
     if missing:
         raise Conflict(
             f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot do this: "
@@ -100,7 +100,7 @@ def script_arguments(spec: Mapping[str, Any]) -> list[str]:
     return script_argv(record, shlex.split(spec.get("script_args", "")))
 
 
-def demand_one_argument(spec: Mapping[str, Any]) -> None:
+def require_one_argument(spec: Mapping[str, Any]) -> None:
     """Raise ValidationFailed for an order that needs more than the one argument that older agents pass to a script.
 
     They would drop an exclusion, and upgrade too much.
@@ -109,12 +109,12 @@ def demand_one_argument(spec: Mapping[str, Any]) -> None:
         raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")
 
 
-def settled(options: T, keep: int, hours: int) -> T:
+def with_defaults(options: T, keep: int, hours: int) -> T:
     """Return options with these defaults for the number and age of snapshots to keep."""
     if not options.protect.endswith("snapshot"):
         return options
-    requested, most = options.snapshot_keep, options.snapshot_max_age_hours
-    keep, hours = keep if requested is None else requested, hours if most is None else most
+    requested, limit = options.snapshot_keep, options.snapshot_max_age_hours
+    keep, hours = keep if requested is None else requested, hours if limit is None else limit
     return replace(options, snapshot_keep=keep, snapshot_max_age_hours=hours)
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from nanny_ops.control.services import patch_batch as batches
 from nanny_ops.control.services import preview, upkeep
-from nanny_ops.control.services.patch_batch import MOST, Picked
+from nanny_ops.control.services.patch_batch import MAX_TARGETS, Picked
 from nanny_ops.control.store import patch_batch as batch_store
 from nanny_ops.control.store import patch_review as store
 from nanny_ops.control.store.agent import Agent
@@ -34,8 +34,10 @@ def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) ->
     """Return a dry run of exactly these guests. Raises ValidationFailed."""
     if not guests:
         raise ValidationFailed("Select at least one guest.")
-    if len(guests) > MOST:
-        raise ValidationFailed(f"{len(guests)} guests are selected, and a batch may have {MOST}. Narrow the filter.")
+    if len(guests) > MAX_TARGETS:
+        raise ValidationFailed(
+            f"{len(guests)} guests are selected, and a batch may have {MAX_TARGETS}. Narrow the filter."
+        )
     if len({guest.team_id for guest in guests}) > 1:
         raise ValidationFailed("These guests belong to several teams. Select the guests of one team.")
     select = Select(vmids=sorted({guest.vmid for guest in guests}))
@@ -58,7 +60,7 @@ def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
     return _proposal(batch, terms, picked)
 
 
-def as_shown(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
+def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
     """Return the patch that a batch of dry runs shows, with the wanted protection.
 
     ``seen`` is the number of completed dry runs that were reviewed. Raises Conflict unless that is what would be done.
@@ -76,17 +78,17 @@ def as_shown(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
         raise Conflict("The dry run shows nothing to install.")
     # A target whose dry run failed is kept, so that it is listed as skipped.
     picked = {upkeep.place(tx, order): order.id for order in orders if order.id not in idle}
-    defaults = {name: getattr(DRY_RUN, name) for name in preview.TAKEN}
+    defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
     return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
 
 
-def left(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:
+def count_skipped(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:
     """Count the targets by name, keyword and reason of each skipped package.
 
     A patch with ``as_shown`` handles only the packages that were shown, so those that its dry run skipped count too.
     """
     pairs = [(order.request.get("as_shown", ""), order.id) for order in orders if order.result is not None]
-    reports = store.left(tx, {key for pair in pairs for key in pair})
+    reports = store.skipped_packages(tx, {key for pair in pairs for key in pair})
     counts: Counter[tuple[str, str, str]] = Counter()
     for pair in pairs:
         by_name = {package["name"]: package for key in pair for package in reports.get(key, ())}

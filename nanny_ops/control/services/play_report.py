@@ -27,7 +27,7 @@ from nanny_ops.protocol.play_report import (
 from nanny_ops.protocol.redaction import masked
 
 #: Maximum number of reports that are kept for a team, whatever their age.
-MOST = 10_000
+MAX_ROWS = 10_000
 
 
 def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: datetime) -> tuple[Report, bool]:
@@ -39,23 +39,23 @@ def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: da
     team_id = _team(person, request.team_id)
     idempotency = request_key.read(person, key, request)
     if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
-        idempotency.demand_same(earlier.request_digest)
+        idempotency.require_same(earlier.request_digest)
         return earlier, False
     began, ended = (_instant(name, getattr(request, name)) for name in ("started_at", "ended_at"))
     if ended < began:
         raise ValidationFailed("ended_at must not be before started_at.", field="ended_at")
-    _demand_short(request.tasks)
-    came_to = Counter(_outcome(host) for host in request.hosts.values())
+    _check_size(request.tasks)
+    counts = Counter(_outcome(host) for host in request.hosts.values())
     report = Report(
         id=f"play-{uuid.uuid4()}",
         team_id=team_id,
         playbook=plain(request.playbook),
         checking=request.check,
-        outcome=_worst(came_to).value,
+        outcome=_worst(counts).value,
         hosts=len(request.hosts),
-        changed=came_to[PlayOutcome.CHANGED],
-        failed=came_to[PlayOutcome.FAILED],
-        unreachable=came_to[PlayOutcome.UNREACHABLE],
+        changed=counts[PlayOutcome.CHANGED],
+        failed=counts[PlayOutcome.FAILED],
+        unreachable=counts[PlayOutcome.UNREACHABLE],
         left_out=request.left_out,
         ansible_version=plain(request.ansible_version),
         created_by=person.id,
@@ -122,7 +122,7 @@ def _instant(name: str, text: str) -> datetime:
         raise ValidationFailed(f"{name}: {error.message}", field=name) from None
 
 
-def _demand_short(tasks: Iterable[PlayTask]) -> None:
+def _check_size(tasks: Iterable[PlayTask]) -> None:
     letters = sum(len(task.message) + len(task.diff) for task in tasks)
     if letters > MOST_LETTERS:
         raise ValidationFailed(
@@ -141,8 +141,8 @@ def _outcome(host: PlayHost) -> PlayOutcome:
 
 
 def _worst(outcomes: Iterable[PlayOutcome]) -> PlayOutcome:
-    there = set(outcomes)
-    return next((outcome for outcome in PlayOutcome if outcome in there), PlayOutcome.OK)
+    seen = set(outcomes)
+    return next((outcome for outcome in PlayOutcome if outcome in seen), PlayOutcome.OK)
 
 
 def _cleaned(task: PlayTask) -> PlayTask:

@@ -20,7 +20,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import ValidationFailed
 
 #: Maximum number of agents and guests in one inventory.
-MOST = 100_000
+MAX_ROWS = 100_000
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}")
 _FOREIGN = re.compile(r"[^A-Za-z0-9_]")
 #: Names that are reserved in Ansible or in a play. A host of that name would receive tasks delegated to the control
@@ -54,7 +54,7 @@ class Inventory:
             where = reachable(address)
             if not NAME.fullmatch(name) or _is_reserved(name) or not where:
                 raise ValidationFailed(f"new_hosts: '{name[:64]}' has no plain name and IP address.", field="new_hosts")
-            found = _at(reach([address]))
+            found = _address_variable(reach([address]))
             known = self.hosts.get(name)
             if known is not None and known.get("ansible_host") != found.get("ansible_host"):
                 raise ValidationFailed(f"new_hosts: '{name}' is known, with another address.", field="new_hosts")
@@ -64,7 +64,7 @@ class Inventory:
 
     def only(self, terms: Collection[str]) -> dict[str, Any]:
         """Return the inventory in Ansible's format, limited to the named hosts and groups. Raises ValidationFailed."""
-        wanted = self._wanted(terms) - self.excluded(terms).keys()
+        wanted = self._match_hosts(terms) - self.excluded(terms).keys()
         hosts = {name: about for name, about in sorted(self.hosts.items()) if name in wanted}
         children: dict[str, Any] = {
             group: {"hosts": {name: {} for name in sorted(members & wanted)}}
@@ -74,13 +74,13 @@ class Inventory:
 
     def excluded(self, terms: Collection[str]) -> dict[str, str]:
         """Return which of the hosts and groups named must not be contacted, and why. Raises ValidationFailed."""
-        reasons = {name: self.hosts[name].get(UNREACHABLE, "") for name in sorted(self._wanted(terms))}
+        reasons = {name: self.hosts[name].get(UNREACHABLE, "") for name in sorted(self._match_hosts(terms))}
         return {name: reason for name, reason in reasons.items() if reason}
 
-    def _wanted(self, terms: Collection[str]) -> set[str]:
-        return set(self.hosts) if not terms else {host for term in terms for host in self._meant(term)}
+    def _match_hosts(self, terms: Collection[str]) -> set[str]:
+        return set(self.hosts) if not terms else {host for term in terms for host in self._resolve_term(term)}
 
-    def _meant(self, term: str) -> set[str]:
+    def _resolve_term(self, term: str) -> set[str]:
         if term in self.hosts:
             return {term}
         if term in self.groups:
@@ -91,18 +91,18 @@ class Inventory:
 def build(tx: Tx, team_id: str) -> Inventory:
     """Return the inventory of a team: its agents' hosts, and its guests that run and whose address is known."""
     found = Inventory()
-    mine = [item for item in agents.page(tx, [team_id], MOST, 0)[0] if item.status != "revoked"]
-    guests, _ = store.guest_page(tx, [team_id], MOST, 0, store.GuestFilter(status="running"))
+    own = [item for item in agents.page(tx, [team_id], MAX_ROWS, 0)[0] if item.status != "revoked"]
+    guests, _ = store.guest_page(tx, [team_id], MAX_ROWS, 0, store.GuestFilter(status="running"))
     named = store.names(tx, [team_id], "cluster")
     known = places(tx, [team_id])
-    for agent in mine:
-        about = _at(known.of_agent(agent.id, [agent.primary_ip, *agent.all_ips]))
+    for agent in own:
+        about = _address_variable(known.of_agent(agent.id, [agent.primary_ip, *agent.all_ips]))
         if about and NAME.fullmatch(agent.hostname):
             about["nanny_agent_id"] = agent.id
             labels = ["agents", *_labels("cluster", named.get(agent.cluster_pk or "")), *_tagged(agent.tags)]
             found.add(agent.hostname, f"{agent.hostname}-{agent.id[-8:]}", about, labels)
     for guest in guests:
-        about = _at(known.of_guest(guest))
+        about = _address_variable(known.of_guest(guest))
         if about and NAME.fullmatch(guest.name):
             about |= {"nanny_guest_id": guest.id, "nanny_vmid": str(guest.vmid)}
             labels = ["guests", guest.kind, *_labels("cluster", named.get(guest.cluster_pk or ""))]
@@ -111,7 +111,7 @@ def build(tx: Tx, team_id: str) -> Inventory:
     return found
 
 
-def _at(found: Reach) -> dict[str, Any]:
+def _address_variable(found: Reach) -> dict[str, Any]:
     """Return the variable with a host's address, or with the reason not to contact it; none if no address is known."""
     if found.reason:
         return {UNREACHABLE: found.reason}

@@ -11,7 +11,7 @@ from typing import Any
 
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks.catalogue import Entry
-from nanny_ops.control.playbooks.folder import Ending
+from nanny_ops.control.playbooks.folder import RunResult
 from nanny_ops.control.services import change, order, playbook_inventory, request_key, token
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.change import Change, Place
@@ -38,11 +38,11 @@ from nanny_ops.protocol.token import Scope
 #: The type of a run's own events; the fleet's stream has only its beginning and its end.
 EVENT = "playbook"
 #: Maximum number of pending runs.
-MOST_WAITING = 100
+MAX_WAITING = 100
 #: A line of sshd(8)'s known_hosts: names or a hash of one, the kind of the key, the key.
 HOST_KEY = re.compile(r"[A-Za-z0-9.,:\[\]|+/=*_-]{1,1024} [a-z0-9@.-]{1,64} [A-Za-z0-9+/]{16,2800}={0,2}")
 #: Seconds between two updates that mark a run as still followed.
-FOLLOWED_EVERY = 30
+PROGRESS_INTERVAL = 30
 #: How long after its time limit a run that no control plane follows counts as lost.
 ABANDONED_AFTER = timedelta(minutes=15)
 #: How long the token outlives the run's time limit, since a run may be ended late.
@@ -114,8 +114,8 @@ def check_limit(tx: Tx, person: Person, request: PlaybookRunRequest) -> None:
 def scope(tx: Tx, person: Person, request: PlaybookRunRequest) -> PlaybookScope:
     """Return the hosts that a run would target. Raises Forbidden, NotFound, ValidationFailed."""
     found = playbook_inventory.build(tx, team_of(person, request)).add_new_hosts(_addresses(request))
-    meant = found.only(request.limit)["all"]["hosts"]
-    return PlaybookScope(hosts=list(meant), excluded=found.excluded(request.limit))
+    hosts = found.only(request.limit)["all"]["hosts"]
+    return PlaybookScope(hosts=list(hosts), excluded=found.excluded(request.limit))
 
 
 def place(
@@ -130,8 +130,8 @@ def place(
     if (earlier := order.find_repeated(tx, "playbook", idempotency, now)) is not None:
         return earlier, False
     argument.check(entry.playbook.options, request.vars, entry.playbook.required_one_of)
-    if store.count_pending(tx, home) >= MOST_WAITING:
-        raise Conflict(f"{MOST_WAITING} runs are already queued; cancel some, or wait.")
+    if store.count_pending(tx, home) >= MAX_WAITING:
+        raise Conflict(f"{MAX_WAITING} runs are already queued; cancel some, or wait.")
     spec = _draft(tx, team_id, request, entry, digest, now - timedelta(hours=terms.playbook_check_hours))
     run = Operation(
         id=f"run-{uuid.uuid4()}",
@@ -189,7 +189,7 @@ def stop(tx: Tx, run: Operation, now: datetime) -> Operation:
     operations.log_audit(tx, run, "cancel", now)
     run = operations.change(tx, run, result=_result(run, cancel_requested_at=stamp(now)))
     if run.status == Status.PENDING:
-        return _end(tx, run, Ending(outcome=RunOutcome.CANCELLED, reason="It was cancelled before it began."), now)
+        return _end(tx, run, RunResult(outcome=RunOutcome.CANCELLED, reason="It was cancelled before it began."), now)
     return run
 
 
@@ -217,7 +217,7 @@ def ingest(tx: Tx, run_id: str, found: Sequence[dict[str, Any]], now: datetime) 
         operations.change(tx, run, result=result, updated_at=micros(now))
 
 
-def end(tx: Tx, run_id: str, ending: Ending, now: datetime) -> Operation | None:
+def end(tx: Tx, run_id: str, ending: RunResult, now: datetime) -> Operation | None:
     """End a run and return it; None if it has ended before."""
     run = store.lock(tx, run_id)
     return None if run is None or run.status not in OPEN else _end(tx, run, ending, now)
@@ -228,7 +228,7 @@ def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
     before = micros(now - ABANDONED_AFTER)
     reason = "The control plane that executed it has stopped reporting; look there for its result."
     ended = [
-        end(tx, run.id, Ending(outcome=RunOutcome.UNKNOWN, reason=reason), now)
+        end(tx, run.id, RunResult(outcome=RunOutcome.UNKNOWN, reason=reason), now)
         for run in store.unattended(tx, before)
         if run.claim != home and (run.started_at or 0) + spec_of(run).timeout_seconds * 1_000_000 < before
     ]
@@ -259,7 +259,7 @@ def _token_name(run: Operation) -> str:
     return f"playbook {run.id}"
 
 
-def _end(tx: Tx, run: Operation, ending: Ending, now: datetime) -> Operation:
+def _end(tx: Tx, run: Operation, ending: RunResult, now: datetime) -> Operation:
     status = Status.COMPLETED if ending.outcome.value in GOOD else Status.FAILED
     if ending.outcome == RunOutcome.CANCELLED:
         status = Status.CANCELLED

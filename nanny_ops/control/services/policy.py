@@ -21,7 +21,7 @@ from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.policy import PolicyReport
 
 #: Age from which a reported policy is not used to refuse orders.
-FRESH = timedelta(minutes=10)
+MAX_REPORT_AGE = timedelta(minutes=10)
 
 
 def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
@@ -32,7 +32,7 @@ def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
     return ReportedPolicy(**vars(_restored(reported)), reported_at=stamp(from_micros(reported.at)))
 
 
-def demand(
+def require_allowed(
     tx: Tx,
     agent: Agent,
     operation: str,
@@ -44,7 +44,7 @@ def demand(
 ) -> None:
     """Raise Conflict if the agent's recently reported policy forbids such an order at any time."""
     reported = store.get_last(tx, agent.id, (agent.team_id,))
-    if reported is None or from_micros(reported.at) < now - FRESH:
+    if reported is None or from_micros(reported.at) < now - MAX_REPORT_AGE:
         return
     policy = _restored(reported)
     target = "host" if vmid is None else str(vmid)
@@ -57,11 +57,13 @@ def demand(
             for script in scripts
         ),
     ]
-    for word, allowed, what in questions:
+    for word, allowed, question in questions:
         if word is not None and allowed is not None and word not in allowed:
             agent_query.note_forbidden(agent, reported.at)
             where = policy.file or "there is no policy file, so only readings and dry runs are allowed"
-            raise Conflict(f"The local policy of {agent.hostname} does not allow {what} ({where}).", policy=policy.file)
+            raise Conflict(
+                f"The local policy of {agent.hostname} does not allow {question} ({where}).", policy=policy.file
+            )
 
 
 def _restored(report: store.ReportedPolicy) -> PolicyReport:

@@ -22,21 +22,30 @@ from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.patch_report import RemainingPackage
 
 #: Fields that are inherited from the dry run and must not be given again.
-TAKEN = ("script_id", "script_args", "exclude", "only", "security_only", "dist_upgrade", "autoremove", "conffiles")
+INHERITED_FIELDS = (
+    "script_id",
+    "script_args",
+    "exclude",
+    "only",
+    "security_only",
+    "dist_upgrade",
+    "autoremove",
+    "conffiles",
+)
 #: Shipped scripts whose package managers upgrade all or nothing.
-WHOLE = frozenset({"pacman"})
+FULL_UPGRADE_MANAGERS = frozenset({"pacman"})
 #: Maximum number of packages that an order can name.
-MOST = 1000
+MAX_PACKAGES = 1000
 #: Changes that follow from others and are not chosen by name.
 FOLLOW = frozenset({"install", "remove"})
 
 
-def followed(tx: Tx, person: Person, request: PatchRequest, target: str, held: Collection[Hold]) -> PatchRequest:
+def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, held: Collection[Hold]) -> PatchRequest:
     """Return a request with the options and packages of its dry run, except packages that are held back by now.
 
     Raises NotFound, ValidationFailed, and Conflict for a dry run of another target, or one that shows nothing to do.
     """
-    usual = {field.name: _usual(field.name) for field in fields(PatchRequest) if field.name in TAKEN}
+    usual = {field.name: _default_value(field.name) for field in fields(PatchRequest) if field.name in INHERITED_FIELDS}
     for name, value in usual.items():
         if getattr(request, name) != value:
             raise ValidationFailed(f"{name}: comes with the dry run of as_shown; leave it out.", field=name)
@@ -49,10 +58,12 @@ def followed(tx: Tx, person: Person, request: PatchRequest, target: str, held: C
         raise Conflict(f"{dry.id} is not a successful dry run; order one first.", status=dry.status)
     requested = dry.request
     reported = options.restored(requested)
-    taken = {name: requested.get(name, reported.get(name, usual[name])) for name in TAKEN if name != "only"}
+    taken = {name: requested.get(name, reported.get(name, usual[name])) for name in INHERITED_FIELDS if name != "only"}
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
     names = _names(dry, patches.changes_of(tx, dry.id), {hold.name for hold in held})
-    return replace(request, **taken | {"only": [] if script.name in WHOLE else names, "script_id": script.id})
+    return replace(
+        request, **taken | {"only": [] if script.name in FULL_UPGRADE_MANAGERS else names, "script_id": script.id}
+    )
 
 
 def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Difference] | None:
@@ -64,26 +75,26 @@ def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Dif
     # A script reports only what remained of ``only``; which packages an exception had removed is known only here.
     held = [RemainingPackage(name=hold.name, why="exception", reason=hold.reason) for hold in found.holds]
     left = found.report.left if found.report is not None else []
-    return compared(patches.changes_of(tx, found.as_shown), found.package_list, [*left, *held])
+    return find_differences(patches.changes_of(tx, found.as_shown), found.package_list, [*left, *held])
 
 
-def compared(
+def find_differences(
     shown: Sequence[PackageChange], done: Sequence[PackageChange], left: Sequence[RemainingPackage] = ()
 ) -> list[Difference]:
     """Return the packages that were shown but not changed as shown, then those that were changed but not shown."""
-    came = {(package.name, package.action == "remove"): package for package in done}
-    why = {package.name: package for package in left}
+    applied = {(package.name, package.action == "remove"): package for package in done}
+    skipped = {package.name: package for package in left}
     found = []
     for package in shown:
-        mine = came.pop((package.name, package.action == "remove"), None)
-        if mine is None:
-            reason = why.get(package.name, RemainingPackage(name=package.name, why="not_done"))
+        own = applied.pop((package.name, package.action == "remove"), None)
+        if own is None:
+            reason = skipped.get(package.name, RemainingPackage(name=package.name, why="not_done"))
             found.append(Difference(name=package.name, shown=package.version, why=reason.why, reason=reason.reason))
-        elif mine.version != package.version:
-            found.append(Difference(name=package.name, shown=package.version, done=mine.version, why="another_version"))
+        elif own.version != package.version:
+            found.append(Difference(name=package.name, shown=package.version, done=own.version, why="another_version"))
     return [
         *found,
-        *(Difference(name=package.name, done=package.version, why="not_shown") for package in came.values()),
+        *(Difference(name=package.name, done=package.version, why="not_shown") for package in applied.values()),
     ]
 
 
@@ -91,13 +102,15 @@ def _names(dry: Operation, changes: Sequence[PackageChange], held: Collection[st
     names = [change.name for change in changes if change.action not in FOLLOW]
     if not names:
         raise Conflict(f"{dry.id} shows no package to upgrade, so there is nothing to do as shown.")
-    if len(names) > MOST:
-        raise Conflict(f"{dry.id} shows {len(names)} packages; {MOST} at most can be named, so order without it.")
+    if len(names) > MAX_PACKAGES:
+        raise Conflict(
+            f"{dry.id} shows {len(names)} packages; {MAX_PACKAGES} at most can be named, so order without it."
+        )
     free = [name for name in names if name not in held]
     if not free:
         raise Conflict(f"All packages that {dry.id} shows are now held back.", package=names[0])
     return free
 
 
-def _usual(name: str) -> object:
+def _default_value(name: str) -> object:
     return getattr(PatchRequest(agent_id="-", mode="apply"), name)

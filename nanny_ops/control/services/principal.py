@@ -131,6 +131,6 @@ class HostAgent:
 Principal = Person | HostAgent
 
 
-def is_legacy(who: object) -> bool:
+def is_legacy(caller: object) -> bool:
     """Return whether an agent uses the dialect of NannyAgent 0.0.15."""
-    return isinstance(who, HostAgent) and who.dialect == NANNYAGENT
+    return isinstance(caller, HostAgent) and caller.dialect == NANNYAGENT

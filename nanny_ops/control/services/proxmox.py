@@ -12,9 +12,9 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.services import change, data_handover, inventory_merge, reboot
-from nanny_ops.control.services.agent import demand_present_team
+from nanny_ops.control.services.agent import require_current_team
 from nanny_ops.control.services.change import Change, Place
-from nanny_ops.control.services.cluster import recognise
+from nanny_ops.control.services.cluster import identify
 from nanny_ops.control.services.data_handover import Machine
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import agent as agents
@@ -36,9 +36,13 @@ def ingest_cluster(
 ) -> None:
     """Store an agent's report of its cluster, and move its earlier data there. Raises ``too_soon``."""
     at = _begin(tx, agent, now)
-    known = recognise(tx, agent, report)
+    known = identify(tx, agent, report)
     body = body | {"cluster_id": known.cluster_id} if known else body
-    if too_soon is not None and known is not None and not _is_news(tx, known.body, body, known.id, report.guests):
+    if (
+        too_soon is not None
+        and known is not None
+        and not _has_list_changed(tx, known.body, body, known.id, report.guests)
+    ):
         raise too_soon
     changes = write_cluster(tx, agent, report, body, at)
     joined = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
@@ -97,12 +101,12 @@ def ingest_node(
     at = _begin(tx, agent, now)
     cluster_pk = store.cluster_of(tx, agent.id)
     if cluster_pk is None:
-        ours = Machine(report.name, report.ip, data_handover.authority(body))
-        data_handover.take_over(tx, agent.id, agent.team_id, ours, at)
+        own = Machine(report.name, report.ip, data_handover.authority(body))
+        data_handover.take_over(tx, agent.id, agent.team_id, own, at)
     scope = cluster_pk or agent.id
     known = store.known_node(tx, scope, report.name)
     listed = report.guests if cluster_pk is None else None
-    if too_soon is not None and known is not None and not _is_news(tx, known.body, body, scope, listed):
+    if too_soon is not None and known is not None and not _has_list_changed(tx, known.body, body, scope, listed):
         raise too_soon
     same = known is not None and bool(known.online) == bool(report.online)
     node = store.Node(
@@ -157,7 +161,7 @@ def ingest_guest(
 
 def _begin(tx: Tx, agent: HostAgent, now: datetime) -> int:
     store.lock(tx)
-    demand_present_team(tx, agent)
+    require_current_team(tx, agent)
     at = micros(now)
     tx.execute(agents.SEEN, {"agent": agent.id, "seen": at})
     return at
@@ -177,10 +181,10 @@ def _scope(tx: Tx, place: Place, at: int) -> Scope:
     return known
 
 
-def _is_news(tx: Tx, stored: Body, body: Body, scope: str, listed: list[int] | None) -> bool:
+def _has_list_changed(tx: Tx, stored: Body, body: Body, scope: str, listed: list[int] | None) -> bool:
     if stored != _without_guests(body):
         return True
-    return listed is not None and any(store.strays(tx, scope, listed))
+    return listed is not None and any(store.diff_guest_list(tx, scope, listed))
 
 
 def _without_guests(body: Body) -> Body:

@@ -24,7 +24,7 @@ from nanny_ops.control.store import snapshot as kept
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.snapshot import LIVING, OURS, Filter, Snapshot
+from nanny_ops.control.store.snapshot import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import PRUNE
@@ -44,10 +44,10 @@ from nanny_ops.protocol.prune import (
 from nanny_ops.protocol.realtime import PRUNE_OPERATIONS
 
 #: Maximum snapshots examined for one request, and maximum orders that it may create.
-EVERY, MOST = 100_000, 500
+MAX_ROWS, MAX_ORDERS = 100_000, 500
 HOUR = 3600 * 1_000_000
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
-BECOMES = {"removed": "removed", "gone": "gone"}
+STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
 
 
 class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
@@ -60,9 +60,9 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     placeable = False
     uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
 
-    def read_result(self, result: PruneResult, *, good: bool) -> dict[str, Any]:
+    def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the outcome for each snapshot."""
-        del good
+        del succeeded
         return {"removals": [asdict(removal) for removal in _plain(result)]}
 
     def on_end(self, tx: Tx, operation: Operation, result: PruneResult, now: datetime) -> None:
@@ -125,7 +125,7 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
     """
     person.allow("patch")
     teams = person.teams_for("operator", "patch")
-    _demand_exists(tx, person, request)
+    _require_exists(tx, person, request)
     keep, hours = request.keep, request.older_than_hours
     if keep is None and hours is None:
         keep, hours = usual.keep, usual.hours
@@ -134,21 +134,23 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
         agent_id=request.agent_id,
         cluster=request.cluster,
         kind="snapshot",
-        states=LIVING,
+        states=EXISTING_STATES,
     )
-    found, _ = kept.page(tx, teams, wanted, EVERY, 0)
-    doomed = _to_remove(found, keep, hours, micros(now))
+    found, _ = kept.page(tx, teams, wanted, MAX_ROWS, 0)
+    to_remove = _to_remove(found, keep, hours, micros(now))
     until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
-    made, spared = _orders(tx, doomed, person.id, until, now)
-    if len(made) > MOST:
-        raise ValidationFailed(f"{len(made)} guests match, and one request may cover at most {MOST}; narrow it.")
+    created, skipped = _orders(tx, to_remove, person.id, until, now)
+    if len(created) > MAX_ORDERS:
+        raise ValidationFailed(
+            f"{len(created)} guests match, and one request may cover at most {MAX_ORDERS}; narrow it."
+        )
     if not request.dry:
-        made = [operations.create(tx, order) for order in made]
-    orders_ = [KIND.to_response(order) for order in made]
+        created = [operations.create(tx, order) for order in created]
+    orders_ = [KIND.to_response(order) for order in created]
     if request.dry:
         orders_ = [replace(order, id="", status="") for order in orders_]
-    answer = Pruning(dry=request.dry, keep=keep, older_than_hours=hours, orders=orders_, spared=spared)
-    return answer, [] if request.dry else [order.id for order in made]
+    answer = Pruning(dry=request.dry, keep=keep, older_than_hours=hours, orders=orders_, spared=skipped)
+    return answer, [] if request.dry else [order.id for order in created]
 
 
 def is_due(tx: Tx, now: datetime) -> bool:
@@ -161,15 +163,15 @@ def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
     due = kept.expired(tx, micros(now), limit)
     for row in due:
         kept.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
-    made, spared = _orders(tx, due, KIND.name, micros(now + KIND.lifetime), now)
-    reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in spared}
+    orders, skipped = _orders(tx, due, KIND.name, micros(now + KIND.lifetime), now)
+    reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in skipped}
     for row in due:
         if row.id in reasons and (found := kept.find(tx, row.id, [row.team_id])) is not None:
             kept.put(tx, replace(found, reason=reasons[row.id]), known=True)
-    return [operations.create(tx, order) for order in made]
+    return [operations.create(tx, order) for order in orders]
 
 
-def _demand_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
+def _require_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
     """Check that the agent, guest or cluster of a request exists. Raises NotFound, Forbidden."""
     if request.agent_id:
         agent = agents.get(tx, request.agent_id, person.teams)
@@ -188,35 +190,37 @@ def _demand_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
 
 def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
     """Return snapshots that are too old or beyond the number to keep per guest; foreign ones count only by age."""
-    doomed: list[Snapshot] = []
+    to_remove: list[Snapshot] = []
     counted: dict[tuple[str, int], int] = {}
     for row in found:  # the newest first
         place = (row.scope, row.vmid)
         old = hours is not None and now - (row.made_at or row.created_at) > hours * HOUR
-        if row.state in OURS:
+        if row.state in MANAGED_STATES:
             counted[place] = counted.get(place, 0) + 1
             old = old or (keep is not None and counted[place] > keep)
         if old:
-            doomed.append(row)
-    return doomed[::-1]
+            to_remove.append(row)
+    return to_remove[::-1]
 
 
 def _orders(
-    tx: Tx, doomed: Sequence[Snapshot], who: str, until: int, now: datetime
+    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: int, now: datetime
 ) -> tuple[list[Operation], list[Spared]]:
     """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
-    choice = _Choice.of(tx, doomed, now)
-    spared, going = [], dict[tuple[str, int], list[Snapshot]]()
-    for row in doomed:
-        why, reason = choice.why_not(tx, row, now)
-        if why == "gone":
+    choice = _Choice.of(tx, to_remove, now)
+    kept, removals = [], dict[tuple[str, int], list[Snapshot]]()
+    for row in to_remove:
+        cause, reason = choice.skip_reason(tx, row, now)
+        if cause == "gone":
             continue
-        if why:
-            spared.append(Spared(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=why, reason=reason))
+        if cause:
+            kept.append(Spared(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=cause, reason=reason))
         else:
-            going.setdefault((row.scope, row.vmid), []).append(row)
-    made = [choice.operation(place, some[:MOST_SNAPSHOTS], who, until, now) for place, some in going.items()]
-    return made, spared
+            removals.setdefault((row.scope, row.vmid), []).append(row)
+    orders = [
+        choice.operation(place, snapshots[:MOST_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
+    ]
+    return orders, kept
 
 
 @dataclass(frozen=True)
@@ -224,20 +228,20 @@ class _Choice:
     """The data that decides whether a snapshot may be removed, and by which agent."""
 
     guests: dict[tuple[str, int], Any]
-    looks: LastReadings
+    readings: LastReadings
     busy: Collection[str]
     reporting: dict[tuple[str, str], str]
     agents: dict[str, Agent]
 
     @classmethod
-    def of(cls, tx: Tx, doomed: Sequence[Snapshot], now: datetime) -> "_Choice":
-        reporting = selection.reporting(tx, {row.team_id for row in doomed})
+    def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
+        reporting = selection.reporting(tx, {row.team_id for row in to_remove})
         return cls(
-            guests=kept.guests_of(tx, doomed),
-            looks=LastReadings.of(tx, {row.scope for row in doomed}, now),
-            busy=kept.in_use(tx, doomed, micros(now)),
+            guests=kept.guests_of(tx, to_remove),
+            readings=LastReadings.of(tx, {row.scope for row in to_remove}, now),
+            busy=kept.in_use(tx, to_remove, micros(now)),
             reporting=reporting,
-            agents=agents.some(tx, set(reporting.values())),
+            agents=agents.get_many(tx, set(reporting.values())),
         )
 
     def agent(self, row: Snapshot) -> Agent | None:
@@ -245,18 +249,18 @@ class _Choice:
         guest = self.guests.get((row.scope, row.vmid))
         return None if guest is None else self.agents.get(self.reporting.get((row.scope, guest.node), ""))
 
-    def why_not(self, tx: Tx, row: Snapshot, now: datetime) -> tuple[str, str]:
+    def skip_reason(self, tx: Tx, row: Snapshot, now: datetime) -> tuple[str, str]:
         """Return why a snapshot cannot be removed, as a code and a sentence; both are empty if it can."""
         guest, agent = self.guests.get((row.scope, row.vmid)), self.agent(row)
-        if row.state not in OURS or row.operation_id is None:
+        if row.state not in MANAGED_STATES or row.operation_id is None:
             return "foreign", "Its name has the prefix of nanny-ops, but no known order made it."
         if row.operation_id in self.busy:
             return "in_use", f"{row.operation_id} has not ended and may still roll the guest back to it."
-        presence = self.looks.get_presence(row, guest)
-        if presence.there is False:
+        presence = self.readings.get_presence(row, guest)
+        if presence.exists is False:
             return "gone", ""
         if guest is None or guest.unknown_since is not None:
-            return "unknown", presence.why or "The state of its guest is unknown."
+            return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
             return "no_agent", f"No agent runs on {guest.node}."
         if PRUNE not in agent.features:
@@ -264,21 +268,23 @@ class _Choice:
         for other in store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):
             return "ordered", f"{other.id} is {other.status}."
         try:
-            policy.demand(tx, agent, KIND.name, row.vmid, now)
+            policy.require_allowed(tx, agent, KIND.name, row.vmid, now)
         except Conflict as error:
             return "refused", error.message
         return "", ""
 
     def operation(
-        self, place: tuple[str, int], some: Sequence[Snapshot], who: str, until: int, now: datetime
+        self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: int, now: datetime
     ) -> Operation:
         """Return the order that removes some snapshots of a guest."""
-        guest, agent = self.guests[place], self.agent(some[0])
+        guest, agent = self.guests[place], self.agent(snapshots[0])
         assert agent is not None  # noqa: S101  checked before
-        named = [{"name": row.name, "operation_id": row.operation_id} for row in some]
+        named = [{"name": row.name, "operation_id": row.operation_id} for row in snapshots]
         spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
-        made = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
-        return replace(orders.build(KIND.name, agent, made, who, from_micros(until), now), team_id=some[0].team_id)
+        created = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
+        return replace(
+            orders.build(KIND.name, agent, created, actor, from_micros(until), now), team_id=snapshots[0].team_id
+        )
 
 
 def _plain(result: PruneResult) -> list[Removal]:
@@ -291,10 +297,10 @@ def _note(tx: Tx, operation: Operation, removals: Iterable[Removal], now: dateti
     named = {removal["name"] for removal in operation.request["snapshots"]}
     for removal in removals:
         row = kept.named(tx, scope, operation.vmid or 0, "snapshot", removal.name) if removal.name in named else None
-        if row is None or row.state not in LIVING:
+        if row is None or row.state not in EXISTING_STATES:
             continue
-        if removal.outcome in BECOMES:
+        if removal.outcome in STATE_BY_RESULT:
             by = operation.id if removal.outcome == "removed" else None
-            snapshots.mark(tx, row, BECOMES[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
+            snapshots.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
         else:
             kept.put(tx, replace(row, reason=removal.reason), known=True)

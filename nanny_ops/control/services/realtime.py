@@ -17,7 +17,7 @@ REPLAY = 500
 
 
 @dataclass(frozen=True)
-class Missed:
+class MissedEvent:
     """One event to send again; ``seq`` 0 means the current state rather than an event."""
 
     seq: int
@@ -28,7 +28,7 @@ class Missed:
 class Replay:
     """Everything to send before live events after ``upto``."""
 
-    items: list[Missed]
+    items: list[MissedEvent]
     upto: int
     #: The notice to send first if events were lost; the items are then the open orders.
     gap: Gap | None = None
@@ -62,10 +62,12 @@ def _replay(tx: Tx, subscription: Subscription, first: int, upto: int) -> Replay
     found = events.after(tx, subscription.last_seen, REPLAY + 1, subject=subscription.agent_id)
     if len(found) > REPLAY:
         return None
-    return Replay([Missed(event.seq, event.payload) for event in found if event.topic in subscription.topics], upto)
+    return Replay(
+        [MissedEvent(event.seq, event.payload) for event in found if event.topic in subscription.topics], upto
+    )
 
 
 def _restart(subscription: Subscription, orders: Sequence[Operation], upto: int) -> Replay:
     due = [order for order in orders if channel_of(order) in subscription.topics and not operations.is_own(order)]
     gap = None if subscription.last_seen is None else Gap(last_seen=subscription.last_seen, resumes_after=upto)
-    return Replay([Missed(0, {"action": "create", "record": record_of(order)}) for order in due], upto, gap)
+    return Replay([MissedEvent(0, {"action": "create", "record": record_of(order)}) for order in due], upto, gap)

@@ -38,7 +38,7 @@ from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, Reboo
 #: seconds and a little late, and no target restarts sooner.
 TOLERANCE = 3_000_000
 #: How long after its deadline a reboot may still be proved.
-LATE = timedelta(hours=1)
+LATE_BOOT_GRACE = timedelta(hours=1)
 UNSUPPORTED = "The agent on {} (version {}) does not carry out reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
 
@@ -61,14 +61,14 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         if agent.dialect == NANNYAGENT and target.name.startswith("qemu:"):
             raise ValidationFailed(f"vmid: {CONTAINERS}", field="vmid")
-        policy.demand(tx, agent, self.name, target.vmid, now)
-        _demand_no_other(tx, agent, target)
+        policy.require_allowed(tx, agent, self.name, target.vmid, now)
+        _require_no_other(tx, agent, target)
         spec = {"reason": plain(request.reason), "timeout_seconds": request.timeout_seconds, "force": request.force}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
-    def read_result(self, result: RebootResult, *, good: bool) -> dict[str, Any]:
+    def read_result(self, result: RebootResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the marks of the target; a success needs two that differ. Raises ValidationFailed."""
-        if good and not (result.before and result.after and result.before != result.after):
+        if succeeded and not (result.before and result.after and result.before != result.after):
             raise ValidationFailed("after must differ from before, or the reboot is not proved.", field="after")
         return {"before": plain(result.before), "after": plain(result.after)}
 
@@ -125,18 +125,18 @@ def notice(
     tx: Tx, scope: str, guests: Sequence[GuestUsage | LxcReport], nodes: Sequence[NodeUsage], at: int, now: int
 ) -> None:
     """Record which reboots of a scope the uptimes read at ``at`` prove; the next sweep completes them."""
-    open_ones = store.unproved(tx, now - LATE // timedelta(microseconds=1), scope)
-    if not open_ones:
+    unconfirmed = store.list_unconfirmed(tx, now - LATE_BOOT_GRACE // timedelta(microseconds=1), scope)
+    if not unconfirmed:
         return
     uptimes = {f"lxc:{guest.vmid}": guest.uptime for guest in guests if guest.status == "running"}
     hosts = {node.node: node.uptime for node in nodes if node.status == "online"}
-    for operation in open_ones:
+    for operation in unconfirmed:
         uptime = uptimes.get(operation.target) if operation.vmid is not None else _of_host(tx, operation, hosts)
-        if uptime and proves(operation, at - uptime * 1_000_000):
+        if uptime and confirms_reboot(operation, at - uptime * 1_000_000):
             rows.change(tx, operation.id, result={"began_at": at - uptime * 1_000_000})
 
 
-def proves(operation: Operation, began: int) -> bool:
+def confirms_reboot(operation: Operation, began: int) -> bool:
     """Check whether a start at this time is the ordered reboot: after the acknowledgement and before the deadline."""
     acknowledged = operation.started_at
     if acknowledged is None:
@@ -147,7 +147,7 @@ def proves(operation: Operation, began: int) -> bool:
 
 def settle(tx: Tx, now: datetime) -> list[Operation]:
     """Complete the reboots that are proved, and return them."""
-    found = store.unproved(tx, micros(now - LATE))
+    found = store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
     return [
         _complete(tx, order, order.result["began_at"], now)
         for order in found
@@ -155,7 +155,7 @@ def settle(tx: Tx, now: datetime) -> list[Operation]:
     ]
 
 
-def _demand_no_other(tx: Tx, agent: Agent, target: Target) -> None:
+def _require_no_other(tx: Tx, agent: Agent, target: Target) -> None:
     scope = targets.scope_of(tx, agent.id, target.vmid)
     targets.lock_target(tx, scope, target.name)
     other = store.open_on(tx, scope, target.name)

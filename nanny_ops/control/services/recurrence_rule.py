@@ -117,11 +117,11 @@ def _check_value(key: str, value: str) -> str:
     if key in WORDS:
         pattern, advice = WORDS[key]
         return "" if re.fullmatch(pattern, value) else advice
-    low, high, most = NUMBERS[key]
+    low, high, limit = NUMBERS[key]
     numbers = [int(word) if re.fullmatch("[+-]?[0-9]{1,4}", word) else high + 1 for word in value.split(",")]
-    if len(numbers) <= most and all(low <= number <= high and (number or not low) for number in numbers):
+    if len(numbers) <= limit and all(low <= number <= high and (number or not low) for number in numbers):
         return ""
-    amount = "a number" if most == 1 else f"at most {most} numbers"
+    amount = "a number" if limit == 1 else f"at most {limit} numbers"
     return f"{amount} from {low} to {high}{', except 0' if low < 0 else ''}"
 
 

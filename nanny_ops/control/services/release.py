@@ -50,8 +50,8 @@ def add(
         return known, False
     release = Release(release_id, team_id, version, sha256, size, person.id, micros(now))
     store.add(tx, release, pieces)
-    made = signer.sign(release_message(release_id, sha256))
-    store.sign(tx, release_id, keys.row_id(None, signer.key_id), made, micros(now))
+    signed = signer.sign(release_message(release_id, sha256))
+    store.sign(tx, release_id, keys.row_id(None, signer.key_id), signed, micros(now))
     audit.note(tx, "release.add", release_id, now, team_id, sha256=sha256)
     return release, True
 
@@ -71,8 +71,10 @@ def signed_by(tx: Tx, release_id: str, teams: Collection[str], own_key: str) -> 
     if not found:
         raise NotFound(f"The release '{release_id}' has no signature by a valid key.")
     found.sort(key=lambda signature: (signature.key_id != own_key, not signature.is_control_plane))
-    made = [ScriptSignature(key_id=signature.key_id, signature=signature.signature) for signature in found]
-    return ScriptSignatures(algorithm=ALGORITHM, key_id=made[0].key_id, signature=made[0].signature, signatures=made)
+    signed = [ScriptSignature(key_id=signature.key_id, signature=signature.signature) for signature in found]
+    return ScriptSignatures(
+        algorithm=ALGORITHM, key_id=signed[0].key_id, signature=signed[0].signature, signatures=signed
+    )
 
 
 def accept(tx: Tx, person: Person, release_id: str, offered: ScriptSignature, now: datetime) -> bool:

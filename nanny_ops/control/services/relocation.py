@@ -19,18 +19,18 @@ SWEEP = 200
 def sweep(tx: Tx, now: datetime) -> list[Operation]:
     """Pass waiting orders to the agent on their guest's new node; return those that had to be ended instead."""
     ended = []
-    for operation, node, there in store.strayed(tx, SWEEP):
-        if there is None:
+    for operation, node, located in store.list_misplaced(tx, SWEEP):
+        if located is None:
             ended.append(_lost(tx, operation, node, now))
         else:
-            _follow(tx, operation, node, there, now)
+            _follow(tx, operation, node, located, now)
     return ended
 
 
 def leave(tx: Tx, operation: Operation, now: datetime) -> Operation | None:
     """Handle an order whose agent wants to start it; return its end if the guest is not on that node any more."""
-    for stray, node, there in store.strayed(tx, 1, operation.id):
-        return _lost(tx, stray, node, now) if there is None else _follow(tx, stray, node, there, now)
+    for stray, node, located in store.list_misplaced(tx, 1, operation.id):
+        return _lost(tx, stray, node, now) if located is None else _follow(tx, stray, node, located, now)
     return None
 
 

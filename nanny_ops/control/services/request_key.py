@@ -22,7 +22,7 @@ class RequestKey:
     name: str | None
     digest: str
 
-    def demand_same(self, digest: str | None) -> None:
+    def require_same(self, digest: str | None) -> None:
         """Raise Conflict if the digest shows that the key was used for another request."""
         if digest != self.digest:
             raise Conflict("This Idempotency-Key was used for another request.")
@@ -39,8 +39,8 @@ def read(person: Person, key: str, request: Any) -> RequestKey:
 
 def _team(person: Person) -> str:
     """Return the suffix of keys for a single team; empty for the team ``default``, whose keys predate the suffix."""
-    alone = person.chosen or (next(iter(person.roles), "") if person.scopes is not None else "")
-    return f"@{alone}" if alone not in {"", DEFAULT} else ""
+    only_team = person.chosen or (next(iter(person.roles), "") if person.scopes is not None else "")
+    return f"@{only_team}" if only_team not in {"", DEFAULT} else ""
 
 
 def since(now: datetime) -> int:

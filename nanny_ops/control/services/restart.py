@@ -29,7 +29,7 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
         if self.name not in agent.features:
             raise Conflict(f"The agent on {agent.hostname} cannot restart services; update it.")
         target = order_target.find(tx, agent, request.vmid)
-        policy.demand(tx, agent, self.name, target.vmid, now)
+        policy.require_allowed(tx, agent, self.name, target.vmid, now)
         spec = {"unit": request.unit, "timeout_seconds": request.timeout_seconds}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 

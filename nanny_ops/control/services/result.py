@@ -27,7 +27,7 @@ from nanny_ops.protocol.watch import STEP
 
 log = structlog.get_logger()
 #: Outcomes that an agent may report and that map to the status of the same name, if that transition is allowed.
-NAMED = {Outcome.CANCELLED: Status.CANCELLED}
+STATUS_BY_OUTCOME = {Outcome.CANCELLED: Status.CANCELLED}
 
 #: The reason for a skipped package: as a script reports it, and if an exception added it to the exclusions.
 EXCLUDED, EXCEPTION = "excluded", "exception"
@@ -122,7 +122,7 @@ def _emit_steps(tx: Tx, operation: Operation, steps: Sequence[Step], known: dict
     events.emit_all(tx, operation, found, micros(now))
 
 
-def essence(operation: Operation, metadata: ResultMetadata) -> bytes:
+def identity_fields(operation: Operation, metadata: ResultMetadata) -> bytes:
     """Return the fields that identify a result: all except when and by whom it was sent.
 
     Raises OperationMismatch, and Fenced if another claim holds the lease.
@@ -174,7 +174,7 @@ def ingest(
     if to is Status.COMPLETED and listed:  # the package list of a failed run is not reliable
         package.remember(tx, ended, changes, now)
     snapshot.remember(tx, ended, metadata.report, now)
-    whole = to is Status.COMPLETED and listed and package.is_whole(ended)
+    whole = to is Status.COMPLETED and listed and package.covers_all_packages(ended)
     upkeep.remember(tx, ended, metadata.report, now, whole=whole)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
@@ -202,7 +202,7 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
     if outcome is Outcome.SCRIPT_FAILED and not reason:
         code = "another code than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"
         reason = f"The script ended with {code}; its stderr may show why."
-    to = NAMED.get(outcome, Status.FAILED)
+    to = STATUS_BY_OUTCOME.get(outcome, Status.FAILED)
     possible = to in MOVES[Status(operation.status)] or to == operation.status
     return to if possible else Status.FAILED, outcome, reason
 

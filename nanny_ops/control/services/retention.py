@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.services import thread
 from nanny_ops.control.services.history import ROLLED_DAYS
 from nanny_ops.control.services.inventory import RAW_DAYS, TASK_DAYS
-from nanny_ops.control.services.play_report import MOST
+from nanny_ops.control.services.play_report import MAX_ROWS
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.services.snapshot import KEPT_DAYS
 from nanny_ops.control.settings import Settings
@@ -25,7 +25,7 @@ from nanny_ops.control.store import (
     user,
 )
 from nanny_ops.control.store import retention as store
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx
+from nanny_ops.control.store.database import DELETE_BATCH, Tx
 from nanny_ops.control.store.investigation import drop_transcripts
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.protocol.clock import micros
@@ -33,7 +33,7 @@ from nanny_ops.protocol.clock import micros
 #: Hours that a finished enrolment attempt is kept, so that a late poll gets a clear error.
 DEVICE_CODE_HOURS = 24
 #: Operations dropped in one transaction: each has files, and the writer serves others in between.
-AT_ONCE = 100
+BATCH_SIZE = 100
 #: Days that a storage is kept after its last report.
 STORAGE_DAYS = 2
 #: Days that sent and failed notifications are listed.
@@ -48,7 +48,7 @@ def forget_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
     """Delete the output of a bounded number of old operations; return their number."""
     if not settings.output_retention_days:
         return 0
-    found = store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), AT_ONCE)
+    found = store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
     for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
         outputs.forget(operation_id)
     drop_transcripts(tx, found)
@@ -63,7 +63,7 @@ def forget_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
     """
     if not settings.operation_retention_days:
         return 0
-    found = store.old(tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), AT_ONCE)
+    found = store.old(tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), BATCH_SIZE)
     for operation_id in found:
         outputs.forget(operation_id)
     store.drop(tx, found)
@@ -74,7 +74,7 @@ def forget_batches(tx: Tx, settings: Settings, now: datetime) -> int:
     """Delete a bounded number of old batches whose orders were deleted; return their number."""
     if not settings.operation_retention_days:
         return 0
-    return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), AT_ONCE)
+    return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
 
 
 def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
@@ -94,11 +94,11 @@ def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     )
     if settings.play_report_days:
         play_report.forget(tx, micros(now - timedelta(days=settings.play_report_days)))
-    play_report.forget_beyond(tx, MOST)
+    play_report.forget_beyond(tx, MAX_ROWS)
     thread.forget(tx, settings, now)
     snapshot.forget(tx, micros(now - timedelta(days=KEPT_DAYS)))
     storage.forget(tx, micros(now - timedelta(days=STORAGE_DAYS)))
     inventory.forget_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
     enrollment.forget_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
     user.forget_expired_tokens(tx, micros(now))
-    return max(dropped) >= DROPPED_AT_ONCE
+    return max(dropped) >= DELETE_BATCH

@@ -155,6 +155,6 @@ def _parse_until(request: RolloutRequest, now: datetime) -> int | None:
         raise ValidationFailed("until: give either a window or until.", field="until")
     if not request.until.isprintable():
         raise ValidationFailed("until: write a time such as 2027-01-31T06:00:00Z.", field="until")
-    if not now < (until := parse_stamp(request.until)) <= now + orders.LONGEST_EXPIRY:
+    if not now < (until := parse_stamp(request.until)) <= now + orders.MAX_EXPIRY:
         raise ValidationFailed("until: give a time in the next 30 days.", field="until")
     return micros(until)

@@ -109,7 +109,7 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
         ring["skipped"] = True
         run.emit("ring_skipped", reason=f"Ring {ring['name']} was skipped by {person.email}.")
     elif action == "retry":
-        rollout_target.take_late_results(run)
+        rollout_target.apply_late_results(run)
         for target in store.in_state(run.tx, progress, "failed") + store.in_state(run.tx, progress, "missed"):
             outcome = None if target.step == "patch" else "ok"
             rollout_target.update(run, target, state="pending", outcome=outcome, reason="", waiting_since=None)

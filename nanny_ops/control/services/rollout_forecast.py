@@ -14,7 +14,7 @@ from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import inventory, package_exception, storage, upkeep
 from nanny_ops.control.store import rollout_plan as store
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.package_exception import Tagged
+from nanny_ops.control.store.package_exception import TaggedGuest
 from nanny_ops.control.store.rollout import RingProgress, Target
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
@@ -63,7 +63,7 @@ class Forecast:
         packages = self._packages(machine) if looked_at else None
         reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
         has_history = place in self._estimates.patches
-        patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.SHORTEST)
+        patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.MIN_SECONDS)
         patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
         rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
         protection, gap = self._protection(machine)
@@ -98,7 +98,7 @@ class Forecast:
         return self._seen.get(target)
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
-        policy, guest = self._terms.policy, machine.guest and Tagged(machine.guest.id, machine.guest.tags)
+        policy, guest = self._terms.policy, machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
         holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
         excluded = [*policy.exclude, *(item.name for item in holds)]
         return [
@@ -117,7 +117,7 @@ class Forecast:
     def _reboot(
         self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
     ) -> Literal["yes", "no", "unknown"]:
-        if self._terms.reboot == "never" or self.fleet.why_down(machine) == "stopped":
+        if self._terms.reboot == "never" or self.fleet.down_reason(machine) == "stopped":
             return "no"
         patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
         if self._terms.reboot == "always" or required or any(_matches(item, patterns) for item in packages or ()):
@@ -159,8 +159,12 @@ class Forecast:
         found = (reboots and self.fleet.reboot_obstacle(machine)) or self.fleet.service_obstacle(machine)
         if found and found.kind != "busy":
             return found.reason
-        here = (other for other in self.fleet.scope(self._scope).machines.values() if other.node == machine.node)
-        if reboots and machine.guest is None and any(other.guest and not self.fleet.why_down(other) for other in here):
+        in_scope = (other for other in self.fleet.scope(self._scope).machines.values() if other.node == machine.node)
+        if (
+            reboots
+            and machine.guest is None
+            and any(other.guest and not self.fleet.down_reason(other) for other in in_scope)
+        ):
             return "A reboot stops its guests; 'nanny-ops node patch' migrates them first."
         if self._terms.policy.probes and machine.agent and DRY_RUN_PROBES not in machine.agent.features:
             return "Its agent cannot repeat probes after a reboot or the bake time; update it."

@@ -34,22 +34,24 @@ def draft(
     if step == "reboot":
         reason, timeout = f"Rollout {request.name}".strip(), request.reboot_timeout_seconds
         reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
-        made = order.draft(tx, person, "reboot", agent, reboot, now)
+        draft = order.draft(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
     else:
-        made = order.draft(
+        draft = order.draft(
             tx, person, "patch", agent, PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid), now
         )
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
-    made.request.update(spec)  # a copy of the order for each target slows a large plan
-    return made
+    draft.request.update(spec)  # a copy of the order for each target slows a large plan
+    return draft
 
 
 def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
     """Return whether the policy has probes that the target's agent can run without a patch."""
-    able = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
-    return able and request.policy.mode == "apply" and any(probe.kind in STATELESS for probe in request.policy.probes)
+    capable = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
+    return (
+        capable and request.policy.mode == "apply" and any(probe.kind in STATELESS for probe in request.policy.probes)
+    )
 
 
 def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) -> Operation:
@@ -60,6 +62,9 @@ def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) ->
     names = [package["name"] for package in packages if package["old_version"] and package["name"] not in excluded]
     if not names:  # an empty list would mean all; a dry run still tells whether a reboot is required
         return replace(child, request=child.request | {"mode": "dry-run", "protect": "none"})
-    if len(names) > preview.MOST or scripts.named(tx, child.script_id or "", [child.team_id]).name in preview.WHOLE:
+    if (
+        len(names) > preview.MAX_PACKAGES
+        or scripts.named(tx, child.script_id or "", [child.team_id]).name in preview.FULL_UPGRADE_MANAGERS
+    ):
         return child
     return replace(child, request=child.request | {"only": names})

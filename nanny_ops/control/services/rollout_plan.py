@@ -95,8 +95,8 @@ def make(
     targets, refused = _accepted(tx, team_id, request, wanted, now)
     skipped = [*refused, *chosen.skipped]
     if not targets:
-        why = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
-        raise ValidationFailed(f"select: no target can be patched; change the selection. {why}", field="select")
+        reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
+        raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
     # A canary that is up to date drops out of a selection by updates, and that is no mistake.
     rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
     ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
@@ -121,7 +121,7 @@ def load(tx: Tx, progress: Progress, request: RolloutRequest) -> Plan:
     return Plan(request, progress.rings, entries, [Skipped(**item) for item in skipped])
 
 
-def remake(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *, reselect: bool) -> Plan:
+def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *, reselect: bool) -> Plan:
     """Plan again: everything with ``reselect``, else the targets that have not been patched."""
     if reselect:
         with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
@@ -136,7 +136,7 @@ def remake(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
 def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
     """Return a plan as people see it."""
     serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
-    nonstop = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
+    continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
     end = estimate_end(
         plan.rings, plan.entries, rollout_window.upcoming(tx, progress, now, WINDOWS), start, serial=serial
     )
@@ -156,7 +156,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         request=plan.request,
         rings=rings,
         skipped=plan.skipped,
-        estimate_seconds=int(((nonstop or now) - now).total_seconds()),
+        estimate_seconds=int(((continuous_end or now) - now).total_seconds()),
         estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
     )
 

@@ -25,8 +25,8 @@ def check(rings: Sequence[Ring]) -> None:
             raise ValidationFailed(f"{field}: the ring before takes all targets; give it a percentage.", field=field)
         if ring.name and ring.name in {earlier.name for earlier in rings[:number]}:
             raise ValidationFailed(f"{field}: two rings are named '{ring.name}'; rename one.", field=field)
-        if wrong := sorted(set(ring.accept).difference(ACCEPTABLE)):
-            message = f"'{wrong[0]}' cannot count as success; name an outcome such as partial or blocked"
+        if invalid := sorted(set(ring.accept).difference(ACCEPTABLE)):
+            message = f"'{invalid[0]}' cannot count as success; name an outcome such as partial or blocked"
             raise ValidationFailed(f"{field}.accept: {message}.", field=field)
         if ring.percent is not None and ring.percent <= reached:
             message = f"percentages include the earlier rings, as in 10, 50, 100; write more than {reached}"
@@ -60,7 +60,7 @@ def divide(
     return found
 
 
-def why_failed(ring: RingProgress, counts: Counter[str], *, is_last: bool) -> str:
+def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -> str:
     """Return why a ring halts its rollout; empty if it does not."""
     if ring["skipped"]:
         return ""

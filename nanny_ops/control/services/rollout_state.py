@@ -73,8 +73,10 @@ class Run:
         progress = self.progress
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring["name"]}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
-        happened = change.Change(f"rollout.{event}", f"rollout/{self.order.id}", self.order.id, progress.name, "", more)
-        change.emit(self.tx, change.Place(progress.team_id, "", None, ""), [happened], micros(self.now))
+        change_event = change.Change(
+            f"rollout.{event}", f"rollout/{self.order.id}", self.order.id, progress.name, "", more
+        )
+        change.emit(self.tx, change.Place(progress.team_id, "", None, ""), [change_event], micros(self.now))
 
     def end(self, state: RolloutState, status: Status, outcome: Outcome, reason: str) -> None:
         """End the rollout; targets that are still pending are skipped."""
@@ -95,7 +97,7 @@ class Run:
         """Plan again; it only reads, and needs no lock."""
         touched = any(ring["started"] or ring["skipped"] for ring in self.progress.rings)
         reselect = not touched and "retry_of" not in self.order.request
-        return rollout_plan.remake(self.tx, self.progress, self.request, self.now, reselect=reselect)
+        return rollout_plan.replan(self.tx, self.progress, self.request, self.now, reselect=reselect)
 
     def refresh_plan(self) -> bool:
         """Plan again, and ask for approval again if the plan has changed; return whether it has."""

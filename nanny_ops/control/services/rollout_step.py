@@ -27,14 +27,14 @@ NO_WINDOW = "No further window is planned; change the window or the schedule, or
 def advance(run: Run) -> datetime | None:
     """Take a step; return when the next one is due, unless an order ends before."""
     progress = run.progress
-    _note_overrun(run, rollout_target.collect(run))
-    again: datetime | None = run.now
-    while again == run.now and progress.state in ACTIVE:
-        again = _advance_ring(run)
+    _report_overrun(run, rollout_target.collect(run))
+    next_at: datetime | None = run.now
+    while next_at == run.now and progress.state in ACTIVE:
+        next_at = _advance_ring(run)
     if progress.state not in ACTIVE:
-        again = _hold(run)
+        next_at = _hold(run)
     run.save()
-    return again
+    return next_at
 
 
 def admit(run: Run, child: Operation) -> str:
@@ -66,17 +66,17 @@ def _advance_ring(run: Run) -> datetime | None:
     pending = store.in_state(run.tx, progress, "pending")
     ready = [target for target in pending if target.step != "probe" or rollout_target.verify(run, fleet, target)]
     counts = run.ring_counts()
-    if why := rollout_ring.why_failed(ring, counts, is_last=ring is progress.rings[-1]):
-        culprits = store.in_state(run.tx, progress, "failed") or store.in_state(run.tx, progress, "missed")
-        example = "".join(f" {target.name}: {target.reason[:300] or target.outcome}" for target in culprits[-1:])
-        run.enter("halted", why + example, "halted")
+    if reason := rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1]):
+        failed_targets = store.in_state(run.tx, progress, "failed") or store.in_state(run.tx, progress, "missed")
+        example = "".join(f" {target.name}: {target.reason[:300] or target.outcome}" for target in failed_targets[-1:])
+        run.enter("halted", reason + example, "halted")
         return None
     if not (counts["pending"] or counts["running"]):
         return _finish_ring(run)
-    again = _work(run, fleet, ready, counts["running"])
+    next_at = _work(run, fleet, ready, counts["running"])
     if any(target.state not in {"pending", "running"} for target in ready):
         return run.now
-    return min(again, run.now + RECHECK) if len(ready) < counts["pending"] else again
+    return min(next_at, run.now + RECHECK) if len(ready) < counts["pending"] else next_at
 
 
 def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) -> datetime:
@@ -138,9 +138,9 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
     if rollout_window.is_paused(run.tx, run.progress, run.now):
         run.enter("waiting", "Its schedule is paused.", "waiting")
     elif run.progress.until is None:
-        told = run.order.reason == NO_WINDOW
+        reported = run.order.reason == NO_WINDOW
         run.enter("waiting", NO_WINDOW, "waiting")
-        if not told:
+        if not reported:
             run.emit("blocked")
     elif not busy:
         run.progress.until = None
@@ -202,7 +202,7 @@ def _withdraw(run: Run) -> bool:
     return any(target.state == "running" for target in running)
 
 
-def _note_overrun(run: Run, still_open: Sequence[tuple[Target, Operation]]) -> None:
+def _report_overrun(run: Run, still_open: Sequence[tuple[Target, Operation]]) -> None:
     """Tell, once for each window, what still runs at its end."""
     if run.progress.window_end is not None and run.progress.window_end <= micros(run.now):
         run.progress.window_end = None

@@ -45,9 +45,9 @@ def needs(target: Target) -> timedelta:
 
 def collect(run: Run) -> list[tuple[Target, Operation]]:
     """Take the results of the orders that have ended; return the targets whose orders are open."""
-    take_late_results(run)
+    apply_late_results(run)
     running = store.in_state(run.tx, run.progress, "running")
-    children = orders.some(run.tx, [target.orders[target.step] for target in running])
+    children = orders.get_many(run.tx, [target.orders[target.step] for target in running])
     still_open = []
     for target in running:
         child = children.get(target.orders[target.step])
@@ -60,7 +60,7 @@ def collect(run: Run) -> list[tuple[Target, Operation]]:
     return still_open
 
 
-def take_late_results(run: Run) -> None:
+def apply_late_results(run: Run) -> None:
     """Correct the ring's targets that failed for lack of a result which has arrived since."""
     for target in store.in_state(run.tx, run.progress, "failed"):
         if target.outcome in {Outcome.EXPIRED, Outcome.UNKNOWN}:
@@ -83,7 +83,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
     if machine is None:
         update(run, target, state="failed", outcome=Outcome.TARGET_LOST.value, reason=GONE)
         return False
-    down, rebooted_at = fleet.why_down(machine), _rebooted_at(run, target)
+    down, rebooted_at = fleet.down_reason(machine), _rebooted_at(run, target)
     heard_at = fleet.scope(target.scope).heard_at.get(target.target.removeprefix("host:"))
     if down == "stopped" and run.request.policy.start_stopped and not rebooted_at:
         update(run, target, state="succeeded", reason="")
@@ -103,7 +103,7 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     machine = fleet.find(target.place)
     if machine is None:
         update(run, target, state="skipped", reason=GONE)
-    elif fleet.why_down(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
+    elif fleet.down_reason(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
         update(run, target, state="skipped", reason="It is stopped.")
     elif obstacle := _obstacle(run, fleet, target, machine):
         _wait(run, target, obstacle)

@@ -28,9 +28,9 @@ def is_paused(tx: Tx, progress: Progress, now: datetime) -> bool:
     return schedule is not None and schedule_span.is_paused(schedule, now)
 
 
-def upcoming(tx: Tx, progress: Progress, now: datetime, most: int) -> Iterator[Span]:
+def upcoming(tx: Tx, progress: Progress, now: datetime, limit: int) -> Iterator[Span]:
     """Yield the next windows, the open one first."""
-    for _ in range(most):
+    for _ in range(limit):
         current, following = current_and_next(tx, progress, now)
         if (span := current or following) is None:
             return

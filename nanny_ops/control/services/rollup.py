@@ -23,13 +23,13 @@ SLOT = 300 * SECOND
 DAY = 24 * HOUR
 SLOTS = DAY // SLOT
 #: Delay after which an hour is rolled up, and maximum distance of two readings for a rate between them.
-GRACE, FURTHEST = 1200 * SECOND, 900 * SECOND
+GRACE, MAX_GAP = 1200 * SECOND, 900 * SECOND
 #: Fields of a slot: the mean of each value, some maxima, and the rate of counters in bytes per second.
 PEAKS = ("cpu", "mem")
-MEANS = tuple(name for name in COLUMNS if name not in {*COUNTERS, "uptime"})
-FIELDS = (*MEANS, *(f"{name}_max" for name in PEAKS), *(f"{name}_rate" for name in COUNTERS))
+MEAN_COLUMNS = tuple(name for name in COLUMNS if name not in {*COUNTERS, "uptime"})
+FIELDS = (*MEAN_COLUMNS, *(f"{name}_max" for name in PEAKS), *(f"{name}_rate" for name in COUNTERS))
 #: Days that one transaction writes.
-WRITTEN_AT_ONCE = 100
+WRITE_BATCH = 100
 #: Maximum number of readings for one hour: agents of a hundred nodes, every minute.
 READINGS = 10_000
 
@@ -44,7 +44,7 @@ def due(tx: Tx, now: datetime) -> Progress | None:
 def compute(tx: Tx, progress: Progress) -> list[Day]:
     """Return the days that one hour changes."""
     start, teams = progress.done_until, (progress.team_id,)
-    raw = store.between(tx, progress.scope, teams, start - FURTHEST, start + HOUR, READINGS)
+    raw = store.between(tx, progress.scope, teams, start - MAX_GAP, start + HOUR, READINGS)
     points = by_object(raw)
     day = start // DAY
     stored = store.days(tx, progress.scope, teams, day) if points else {}
@@ -69,7 +69,7 @@ def next_hour(tx: Tx, progress: Progress, now: datetime) -> int:
 
 def steps(rows: Sequence[Day]) -> Iterator[Sequence[Day]]:
     """Yield batches of days, one for each transaction."""
-    return (rows[start : start + WRITTEN_AT_ONCE] for start in range(0, len(rows), WRITTEN_AT_ONCE))
+    return (rows[start : start + WRITE_BATCH] for start in range(0, len(rows), WRITE_BATCH))
 
 
 def by_object(raw: Iterable[Raw]) -> dict[str, list[Point]]:
@@ -96,7 +96,7 @@ def slots(points: Sequence[Point], since: int, until: int) -> Iterator[tuple[int
 
 def rates(before: Point | None, now: Point) -> dict[str, float | None]:
     """Return the rate of each counter, without those that were reset; empty if the readings are too far apart."""
-    if before is None or not 0 < now[0] - before[0] <= FURTHEST:
+    if before is None or not 0 < now[0] - before[0] <= MAX_GAP:
         return {}
     seconds = (now[0] - before[0]) / SECOND
     found: dict[str, float | None] = {}
@@ -114,7 +114,7 @@ def point_of(stored: Series, slot: int) -> dict[str, float]:
 
 def _slot(readings: Sequence[Mapping[str, float | None]]) -> dict[str, float]:
     found: dict[str, float] = {}
-    for name in (*MEANS, *(f"{name}_rate" for name in COUNTERS)):
+    for name in (*MEAN_COLUMNS, *(f"{name}_rate" for name in COUNTERS)):
         values = [value for reading in readings if (value := reading.get(name)) is not None]
         if values:
             found[name] = math.fsum(values) / len(values)

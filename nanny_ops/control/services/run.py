@@ -30,7 +30,7 @@ from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_list import plain
 
 #: More events than a run has.
-MOST_EVENTS = 10_000
+MAX_EVENTS = 10_000
 #: An answer is streamed paragraph by paragraph, in at most so many pieces.
 FRAGMENTS, _PARAGRAPH = 16, re.compile(r"(?<=\n\n)(?=[^\n])")
 Events = list[tuple[str, dict[str, Any]]]
@@ -101,7 +101,7 @@ def cancel(tx: Tx, person: Person, run_id: str, now: datetime) -> Operation | No
     return None
 
 
-def asker(tx: Tx, order: Operation) -> Person:
+def get_owner(tx: Tx, order: Operation) -> Person:
     """Return a run's owner with their current rights, limited to those of their request. Raises Forbidden."""
     rights, user = order.request["rights"], users.get(tx, order.created_by)
     if user is None or user.disabled:
@@ -200,7 +200,7 @@ def _abort(tx: Tx, run: Run, error: NannyError | None, now: datetime) -> Events:
 def _unanswered_calls(tx: Tx, run: Run) -> Events:
     """Return a result for each call of a tool that has none, so that no reader waits for it."""
     calls = {}
-    for event in events.of_order(tx, run.id, 0, MOST_EVENTS):
+    for event in events.of_order(tx, run.id, 0, MAX_EVENTS):
         if event.type == wire.TOOL_CALL:
             calls[event.data["tool_call_id"]] = event.data
         elif event.type == wire.TOOL_RESULT:

@@ -61,15 +61,15 @@ def phase(run: Run, now: datetime) -> RunPhase:
 
 
 def decide(
-    tx: Tx, run: Run, decision: Decision, carry_out: Callable[[Action], ActionOutcome], now: datetime
+    tx: Tx, run: Run, decision: Decision, execute: Callable[[Action], ActionOutcome], now: datetime
 ) -> DecisionAnswer:
-    """Approve or deny actions. Raises Conflict, ValidationFailed, and what ``carry_out`` raises, which checks roles."""
+    """Approve or deny actions. Raises Conflict, ValidationFailed, and what ``execute`` raises, which checks roles."""
     check_text("reason", decision.reason, 1000)
     thread_store.lock(tx)
     run = store.get(tx, run.id)
     outcomes = {}
     for key, action in _choose(run, decision, now).items():
-        outcomes[key] = carry_out(action) if decision.decision == "approve" else _deny(action)
+        outcomes[key] = execute(action) if decision.decision == "approve" else _deny(action)
         detail = {"action_id": key, "plan_hash": plan_hash(run), "kind": action.kind, "reason": decision.reason}
         created = ",".join(outcomes[key].ids)
         audit.note(tx, f"run.{decision.decision}", run.id, now, action.team_id or run.team_id, **detail, orders=created)

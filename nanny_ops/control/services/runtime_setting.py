@@ -29,7 +29,7 @@ GROUPS = {
 }
 NAMES = {name: group for group, names in GROUPS.items() for name in names}
 #: Maximum by the last word of a name: a century, so that dates do not overflow. Other numbers fit 32 bits.
-LARGEST = {"days": 36_500, "hours": 876_000}
+MAX_BY_UNIT = {"days": 36_500, "hours": 876_000}
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ def _check(name: str, given: int | str | None) -> str:
         value = getattr(Settings.model_validate({} if given is None else {name: given}), name)
     except ValidationError as error:
         raise ValidationFailed(f"{name}: {error.errors()[0]['msg']}.", field=name) from None
-    if isinstance(value, int) and value > (largest := LARGEST.get(name.rpartition("_")[2], 2**31 - 1)):
+    if isinstance(value, int) and value > (largest := MAX_BY_UNIT.get(name.rpartition("_")[2], 2**31 - 1)):
         raise ValidationFailed(f"{name}: use at most {largest}.", field=name)
     return str(value)
 

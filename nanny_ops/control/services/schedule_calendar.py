@@ -19,7 +19,7 @@ from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
 from nanny_ops.protocol.schedule import CalendarEntry, ScheduleCalendar
 
 #: Maximum number of schedules in a calendar, of entries, and of entries of one schedule: hourly for a month.
-MOST_SCHEDULES, MOST_ENTRIES, MOST_OF_ONE = 500, 5000, 750
+MAX_SCHEDULES, MAX_ENTRIES, MAX_PER_SCHEDULE = 500, 5000, 750
 FEED_BACK, FEED_AHEAD = timedelta(days=31), timedelta(days=183)
 
 
@@ -50,15 +50,15 @@ def feed(tx: Tx, person: Person, key: str, now: datetime) -> bytes:
     for name, text in {"version": "2.0", "prodid": "-//nanny-ops//schedules//EN", "x-wr-calname": title}.items():
         calendar.add(name, text)
     for entry in entries:
-        event, takes_place = icalendar.Event(), entry.state in {"planned", "open", "closed", "offline"}
+        event, is_active = icalendar.Event(), entry.state in {"planned", "open", "closed", "offline"}
         properties = {
             "uid": f"{entry.schedule_id}-{entry.start}",
             "dtstamp": now,
             "dtstart": parse_stamp(entry.start),
             "dtend": parse_stamp(entry.end),
-            "summary": f"Patch window: {entry.name}" + ("" if takes_place else f" ({entry.state})"),
+            "summary": f"Patch window: {entry.name}" + ("" if is_active else f" ({entry.state})"),
             "description": "".join(filter(str.isprintable, entry.reason)),
-            "status": "CONFIRMED" if takes_place else "CANCELLED",
+            "status": "CONFIRMED" if is_active else "CANCELLED",
             "transp": "TRANSPARENT",
         }
         for name, value in properties.items():
@@ -68,16 +68,16 @@ def feed(tx: Tx, person: Person, key: str, now: datetime) -> bytes:
 
 
 def _choose(tx: Tx, person: Person, key: str) -> list[Schedule]:
-    return [SCHEDULES.get(tx, person.teams, key)] if key else store.page(tx, person.teams, MOST_SCHEDULES + 1, 0)[0]
+    return [SCHEDULES.get(tx, person.teams, key)] if key else store.page(tx, person.teams, MAX_SCHEDULES + 1, 0)[0]
 
 
 def _collect(
     tx: Tx, schedules: Sequence[Schedule], zone: ZoneInfo, since: datetime, until: datetime, now: datetime
 ) -> tuple[list[CalendarEntry], bool]:
     """Return the entries in order, and whether some were left out; of too many, the next ones are kept."""
-    share = min(MOST_OF_ONE, MOST_ENTRIES // max(1, len(schedules)))
-    entries, truncated = [], len(schedules) > MOST_SCHEDULES
-    for schedule in schedules[:MOST_SCHEDULES]:
+    share = min(MAX_PER_SCHEDULE, MAX_ENTRIES // max(1, len(schedules)))
+    entries, truncated = [], len(schedules) > MAX_SCHEDULES
+    for schedule in schedules[:MAX_SCHEDULES]:
         found = list(islice(_entries(tx, schedule, zone, since, until, now), share + 1))
         entries += found[:share]
         truncated |= len(found) > share
@@ -99,15 +99,15 @@ def _entries(
             reason=reason,
         )
 
-    coming = occurrence.load(tx, schedule.window_id).after(max(now, since - timedelta.resolution))
-    for span in takewhile(lambda span: span.start < until, coming):
+    upcoming = occurrence.load(tx, schedule.window_id).after(max(now, since - timedelta.resolution))
+    for span in takewhile(lambda span: span.start < until, upcoming):
         if span.blackout is not None:
             yield entry(span.start, span.end, "suppressed", span.blackout.reason)
-        elif reason := schedule_span.why_skipped(schedule, span.start):
+        elif reason := schedule_span.skip_reason(schedule, span.start):
             paused = schedule_span.is_paused(schedule, span.start)
             yield entry(span.start, span.end, "paused" if paused else "skipped", reason)
         else:
             yield entry(span.start, span.end, "planned", span.note)
-    for run in runs.between(tx, schedule.id, micros(since), min(micros(until) - 1, micros(now)), MOST_OF_ONE + 1):
+    for run in runs.between(tx, schedule.id, micros(since), min(micros(until) - 1, micros(now)), MAX_PER_SCHEDULE + 1):
         if run.start_at >= micros(since):
             yield entry(from_micros(run.start_at), from_micros(run.end_at), run.state, run.reason)

@@ -30,10 +30,10 @@ class Targets:
     def of(self, request: Mapping[str, Any]) -> Iterator[Candidate]:
         """Yield those that a schedule selects, whatever their status and updates are today."""
         wanted, unwanted = (replace(select, updates="") for select in selections(request))
-        some = self._all
+        candidates = self._all
         if wanted.vmids and not wanted.ranges:
-            some = [candidate for vmid in wanted.vmids for candidate in self._by_vmid.get(vmid, ())]
-        return selection.matching(some, wanted, unwanted)
+            candidates = [candidate for vmid in wanted.vmids for candidate in self._by_vmid.get(vmid, ())]
+        return selection.matching(candidates, wanted, unwanted)
 
 
 def selections(request: Mapping[str, Any]) -> tuple[Select, Select]:
@@ -44,26 +44,26 @@ def selections(request: Mapping[str, Any]) -> tuple[Select, Select]:
 
 def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Raise ValidationFailed if the selection fits nothing, and Conflict with the name of another schedule."""
-    targets = list(Targets(selection.everything(tx, schedule.team_id)).of(schedule.request))
+    targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.request))
     if not targets:
         raise ValidationFailed(
             "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare names "
             "and tags with 'nanny-ops guest list'.",
             field="select",
         )
-    others = [other for other in store.having(tx, team_id=schedule.team_id) if other.id != schedule.id]
+    others = [other for other in store.filter_by(tx, team_id=schedule.team_id) if other.id != schedule.id]
     _check(tx, Targets(targets), occurrence.load(tx, schedule.window_id), others, now)
 
 
 def check_window(tx: Tx, window: Window, changed: Occurrences, now: datetime) -> None:
     """Raise Conflict if a changed window would make one of its schedules collide with another."""
-    users = store.having(tx, window_id=window.id)
+    users = store.filter_by(tx, window_id=window.id)
     # A new blackout is always accepted: it may be urgent, and it cannot cause an overlap.
     if not users or _only_adds_blackouts(occurrence.load(tx, window.id), changed):
         return
-    fleet = Targets(selection.everything(tx, window.team_id))
+    fleet = Targets(selection.all_candidates(tx, window.team_id))
     targets = {candidate.place: candidate for user in users for candidate in fleet.of(user.request)}
-    others = [other for other in store.having(tx, team_id=window.team_id) if other.window_id != window.id]
+    others = [other for other in store.filter_by(tx, team_id=window.team_id) if other.window_id != window.id]
     _check(tx, Targets([*targets.values()]), changed, others, now)
 
 

@@ -16,7 +16,7 @@ from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
 
 SCHEDULES = definition.Definitions("schedule", store.find, reserved=("calendar", "calendar.ics"))
 #: Occurrences that are recorded after an outage, at most.
-MOST_MISSED = 100
+MAX_MISSED = 100
 MISSED = "No control plane ran while the window was open, or the clock jumped over it."
 
 
@@ -53,7 +53,7 @@ def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
         # An edit may have moved the occurrence that was to be skipped to now.
         moved = schedule.skip_at is not None and schedule.skip_at > at and not schedule_span.is_paused(schedule, now)
         schedule = replace(schedule, skip_at=micros(current.start)) if moved else schedule
-        if reason := schedule_span.why_skipped(schedule, current.start):
+        if reason := schedule_span.skip_reason(schedule, current.start):
             _record(tx, schedule, new_run(schedule, current, "skipped", reason), now)
         else:
             schedule = open_run(tx, schedule, new_run(schedule, current, "open"), now)
@@ -125,9 +125,9 @@ def _record_missed(
         return schedule
     started = takewhile(lambda span: span.start <= now, occurrences.allowed_after(from_micros(schedule.start_at - 1)))
     missed = []
-    for span in islice(started, MOST_MISSED):
+    for span in islice(started, MAX_MISSED):
         if span != current and span.end <= now and runs.of_occurrence(tx, schedule.id, micros(span.start)) is None:
-            reason = schedule_span.why_skipped(schedule, span.start)
+            reason = schedule_span.skip_reason(schedule, span.start)
             runs.add(tx, run := new_run(schedule, span, "skipped" if reason else "missed", reason or MISSED))
             missed += [] if reason else [run]
     if not missed:
@@ -145,7 +145,7 @@ def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -
     start_at = _start(next(occurrences.allowed_after(now), None))
     next_at = _start(next(schedule_span.planned(schedule, occurrences, now), None))
     schedule = store.change(tx, schedule, checked_at=at, start_at=start_at, next_at=next_at, skip_at=schedule.skip_at)
-    ask_at = schedule_work.ask_ahead(tx, schedule, now) if run is None else None
+    ask_at = schedule_work.request_early_approval(tx, schedule, now) if run is None else None
     schedule_work.follow(tx, schedule, None if schedule_span.is_paused(schedule, now) else run, now)
     times = (start_at, ask_at, schedule.paused_until, run.end_at if run else None)
     return store.change(tx, schedule, due_at=min(filter(None, times), default=None))

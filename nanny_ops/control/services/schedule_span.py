@@ -25,7 +25,7 @@ def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | No
     occurrences, run = occurrence.load(tx, schedule.window_id), runs.get_open(tx, schedule_id)
     following = next(planned(schedule, occurrences, now), None)
     started = occurrences.current(now)
-    if started and is_new(schedule, started) and not why_skipped(schedule, started.start):
+    if started and is_new(schedule, started) and not skip_reason(schedule, started.start):
         following = replace(started, start=min(now + TICK, started.end))
     if run is None or micros(now) < run.start_at or is_paused(schedule, now):
         return None, following
@@ -60,7 +60,7 @@ def is_paused(schedule: Schedule, instant: datetime) -> bool:
     return micros(instant) < (schedule.paused_until or 0)
 
 
-def why_skipped(schedule: Schedule, start: datetime) -> str:
+def skip_reason(schedule: Schedule, start: datetime) -> str:
     """Return why a schedule leaves out the occurrence with this start, else an empty text."""
     if is_paused(schedule, start):
         return "The schedule is paused."

@@ -24,7 +24,7 @@ def to_rollout(schedule: Schedule) -> RolloutRequest:
     return RolloutRequest(**terms, name=schedule.name, team_id=schedule.team_id)
 
 
-def choose(tx: Tx, schedule: Schedule) -> selection.Chosen:
+def choose(tx: Tx, schedule: Schedule) -> selection.SelectionResult:
     """Return the targets that a schedule would patch now."""
     wanted, unwanted = schedule_conflict.selections(schedule.request)
     start_stopped = schedule.request["policy"]["start_stopped"]

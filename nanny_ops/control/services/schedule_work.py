@@ -24,7 +24,7 @@ from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.schedule import RunState, ScheduleRequest
 
 #: Hours before a window at which approval is requested, at most.
-ASK_AHEAD = 24
+APPROVAL_LEAD_HOURS = 24
 STOPPED = frozenset({"halted", "paused", "aborting"})
 
 
@@ -41,13 +41,13 @@ def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
     rollout_plan.check(tx, team_id, request)
     staged = {"rings": request.rings, "approvers": request.approvers}
     if request.offline:
-        asked = staged | {"reboot": request.reboot != "never", "maintenance": request.maintenance}
-        if names := [name for name, value in asked.items() if value]:
+        terms = staged | {"reboot": request.reboot != "never", "maintenance": request.maintenance}
+        if names := [name for name, value in terms.items() if value]:
             sentence = f"offline: an agent cannot decide on {names[0]} without the control plane; leave one out."
             raise ValidationFailed(sentence, field="offline")
     if request.maintenance is not None:
-        asked = staged | {"guests": set(request.select.kinds) - {"host"}}
-        if names := [name for name, value in asked.items() if value]:
+        terms = staged | {"guests": set(request.select.kinds) - {"host"}}
+        if names := [name for name, value in terms.items() if value]:
             sentence = f"maintenance: it patches nodes one after the other; leave out {names[0]}."
             raise ValidationFailed(sentence, field="maintenance")
 
@@ -74,11 +74,11 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
         return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
 
 
-def ask_ahead(tx: Tx, schedule: Schedule, now: datetime) -> int | None:
+def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | None:
     """Request approval for the next run while people are awake; return when to do so, if later."""
     if not schedule.request["approvers"] or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
         return None
-    ahead = timedelta(hours=min(ASK_AHEAD, schedule.request["approval_hours"] / 2))
+    ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
     if now < (ask_at := from_micros(schedule.next_at) - ahead):
         return micros(ask_at)
     store.change(tx, schedule, prepared_for=schedule.next_at)

@@ -31,9 +31,9 @@ SCAN_AUTHOR = "survey"
 #: Earliest and latest time of a target's first scan after its agent was enrolled.
 FIRST, SPREAD = timedelta(minutes=10), timedelta(hours=1)
 #: Seconds that a scan waits for its agent, and that its script may run.
-PATIENCE, LONGEST = timedelta(hours=1), 900
+EXPIRY, TIMEOUT_SECONDS = timedelta(hours=1), 900
 #: Maximum orders per tick.
-AT_ONCE = 50
+BATCH_SIZE = 50
 
 
 @dataclass(frozen=True)
@@ -52,10 +52,10 @@ def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
     busy = store.busy(tx, SCAN_AUTHOR)
     for team_id in team.every(tx):
         known = store.of_teams(tx, [team_id])
-        scanners = agents.some(tx, {row.agent_id for row in known.values() if row.agent_id})
+        scanners = agents.get_many(tx, {row.agent_id for row in known.values() if row.agent_id})
         for target in _targets(tx, team_id, now):
             agent_id = target.agent.id
-            if agent_id in busy or agent_id in due or len(due) >= AT_ONCE:
+            if agent_id in busy or agent_id in due or len(due) >= BATCH_SIZE:
                 continue
             kept = known.get((target.scope, target.key))
             if due_at(target, None if _is_lost(kept, scanners, now) else kept, interval) <= now:
@@ -87,8 +87,8 @@ def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) 
 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     """Yield the targets of each agent that can scan: its host, then the guests that run on its node."""
-    enrolled, _ = agents.page(tx, [team_id], upkeep.EVERY, 0)
-    able = [
+    enrolled, _ = agents.page(tx, [team_id], upkeep.MAX_ROWS, 0)
+    capable = [
         agent
         for agent in enrolled
         if agent.status != "revoked" and agent.dialect == GUIDE and not is_silent(agent, now)
@@ -98,7 +98,7 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     for guest in selection.guest_summaries(tx, [team_id]):
         if guest.status == "running" and guest.unknown_since is None and not guest.template:
             running.setdefault((guest.scope, guest.node), []).append(guest)
-    for agent in able:
+    for agent in capable:
         scope = agent.cluster_pk or agent.id
         yield Target(agent, scope, upkeep.host_key(agent.id), "")
         for guest in running.get(nodes.get(agent.id, ("", "")), ()):
@@ -115,8 +115,8 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[Operation]:
         agent_id=target.agent.id,
         mode="dry-run",
         vmid=target.vmid,
-        timeout_seconds=LONGEST,
-        expires_at=stamp(now + PATIENCE),
+        timeout_seconds=TIMEOUT_SECONDS,
+        expires_at=stamp(now + EXPIRY),
     )
     try:
         operation, _ = order.place(tx, person, "patch", request, "", now)

@@ -29,7 +29,7 @@ def identifier(name: str, sha256: str) -> str:
 def ship(tx: Tx, now: datetime) -> None:
     """Store the versions that are shipped with this release, if missing."""
     known = {script.id for script in store.shipped(tx)}
-    for script_id, name, content, checksum in shipping():
+    for script_id, name, content, checksum in shipped_scripts():
         if script_id not in known:
             store.add(
                 tx,
@@ -47,7 +47,7 @@ def ship(tx: Tx, now: datetime) -> None:
             )
 
 
-def shipping() -> Iterator[tuple[str, str, bytes, str]]:
+def shipped_scripts() -> Iterator[tuple[str, str, bytes, str]]:
     """Yield id, name, content and SHA-256 of each shipped script."""
     for name in SERVED:
         content = assembled(f"{name}.sh")
@@ -92,9 +92,9 @@ def named(tx: Tx, script_id: str, teams: Collection[str]) -> Script:
     return script
 
 
-def fetched(tx: Tx, script_id: str, who: Principal, now: datetime) -> Script:
+def get_for_download(tx: Tx, script_id: str, caller: Principal, now: datetime) -> Script:
     """Return a version for download, and log the download in the audit log. Raises NotFound."""
-    script = named(tx, script_id, who.teams)
+    script = named(tx, script_id, caller.teams)
     audit.note(tx, "script.download", script.id, now, script.team_id or "", sha256=script.sha256)
     return script
 
@@ -105,12 +105,12 @@ def for_families(tx: Tx, families: Collection[str]) -> Script:
     Each is a distribution's name, optionally with a version, ``centos:7.9``. Raises NoScriptForTarget.
     """
     words = [word for family in families for word in family.lower().split()]
-    name, why = script_for(words)
+    name, reason = script_for(words)
     for script in store.shipped(tx):
         if script.name == name:
             return script
     description = ", ".join(sorted(set(words))) or "an unknown system"
-    raise NoScriptForTarget(f"{why or f'No shipped script supports {description}.'} Choose one with script_id.")
+    raise NoScriptForTarget(f"{reason or f'No shipped script supports {description}.'} Choose one with script_id.")
 
 
 def to_response(script: Script) -> ScriptVersion:

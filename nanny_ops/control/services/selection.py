@@ -20,7 +20,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
 #: Maximum number of objects of one kind that are searched.
-MOST = 100_000
+MAX_ROWS = 100_000
 RANGE = re.compile(r"([1-9][0-9]{0,8})-([1-9][0-9]{0,8})")
 #: Distribution families that Proxmox VE and /etc/os-release name differently.
 FAMILIES = {
@@ -30,7 +30,7 @@ FAMILIES = {
     "archlinux": "arch",
 }
 #: Common aliases of families.
-SAME = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
+DISTRIBUTION_ALIASES = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class Candidate:
 
 
 @dataclass(frozen=True)
-class _Known:
+class _Lookup:
     """The data for candidates: cluster names by our id, updates by scope and target, systems by guest."""
 
     clusters: Mapping[str, str]
@@ -80,7 +80,7 @@ class _Known:
 
 
 @dataclass(frozen=True)
-class Chosen:
+class SelectionResult:
     """The result of a selection."""
 
     targets: list[Candidate]
@@ -95,37 +95,37 @@ def choose(
     *,
     start_stopped: bool,
     places: Collection[tuple[str, str]] | None = None,
-) -> Chosen:
+) -> SelectionResult:
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
     ``places`` narrows them down, since several clusters may have the same VMID.
     """
-    ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
-    found, excludes = Chosen([], []), _asks(unwanted)
+    ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
+    found, excludes = SelectionResult([], []), _has_criteria(unwanted)
     for candidate in _candidates(tx, [team_id], wanted, unwanted):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
-        why = _why_not(candidate, wanted, start_stopped=start_stopped)
-        if excludes and _matches_any(candidate, unwanted, less):
-            why = ("excluded", "It matches an exclusion.")
-        if why is None:
+        reason = _skip_reason(candidate, wanted, start_stopped=start_stopped)
+        if excludes and _matches_any(candidate, unwanted, excluded_ranges):
+            reason = ("excluded", "It matches an exclusion.")
+        if reason is None:
             found.targets.append(candidate)
         else:
-            found.skipped.append(skipped(candidate, *why))
+            found.skipped.append(skipped(candidate, *reason))
     return found
 
 
-def everything(tx: Tx, team_id: str) -> list[Candidate]:
+def all_candidates(tx: Tx, team_id: str) -> list[Candidate]:
     """Return all hosts and guests of a team with their systems, but without their updates."""
     return list(_candidates(tx, [team_id], Select(os=["any"])))
 
 
 def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) -> Iterator[Candidate]:
     """Yield the matching candidates, also stopped ones and those without an agent. Raises ValidationFailed."""
-    ranges, less = _ranges("select", wanted), _ranges("exclude", unwanted)
+    ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
     for candidate in candidates:
         never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
-        if not never and _matches(candidate, wanted, ranges) and not _matches_any(candidate, unwanted, less):
+        if not never and _matches(candidate, wanted, ranges) and not _matches_any(candidate, unwanted, excluded_ranges):
             yield candidate
 
 
@@ -141,23 +141,23 @@ def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
     policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 
 
-def skipped(candidate: Candidate, why: SkipReason, reason: str) -> Skipped:
+def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
     """Return the record of a skipped target."""
-    return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=why, reason=reason)
+    return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=cause, reason=reason)
 
 
 def is_empty(select: Select) -> bool:
     """Return whether a selection is empty, and so would match everything."""
-    return not _asks(select)
+    return not _has_criteria(select)
 
 
 def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
     """Yield all hosts, and the guests that may match the first selection; updates and systems only if needed."""
-    found, _ = agents.page(tx, teams, MOST, 0)
+    found, _ = agents.page(tx, teams, MAX_ROWS, 0)
     by_id = {agent.id: agent for agent in found if agent.status != "revoked"}
     reporters = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
     homes = {agent.id: node for (_, node), agent in reporters.items()}
-    known = _Known(
+    known = _Lookup(
         clusters=inventory.names(tx, teams, "cluster"),
         pending=store.pending(tx, teams) if any(item.updates for item in requested) else {},
         systems=store.systems(tx, teams) if any(item.os for item in requested) else {},
@@ -185,7 +185,7 @@ def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
     return guests
 
 
-def _host(agent: Agent, node: str, known: _Known) -> Candidate:
+def _host(agent: Agent, node: str, known: _Lookup) -> Candidate:
     return Candidate(
         kind="host",
         target="host",
@@ -197,7 +197,7 @@ def _host(agent: Agent, node: str, known: _Known) -> Candidate:
     )
 
 
-def _guest(guest: GuestSummary, agent: Agent | None, known: _Known) -> Candidate:
+def _guest(guest: GuestSummary, agent: Agent | None, known: _Lookup) -> Candidate:
     target = f"{guest.kind}:{guest.vmid}"
     return Candidate(
         kind=guest.kind,
@@ -224,9 +224,9 @@ def _matches_any(candidate: Candidate, unwanted: Select, ranges: list[range]) ->
     """Return whether a target matches any given field."""
     if candidate.kind in unwanted.kinds:
         return True
-    names = _given(unwanted)
+    names = _used_criteria(unwanted)
     single = [replace(Select(), **{name: getattr(unwanted, name)}) for name in names if name != "ranges"]
-    listed = any(all(_answers(candidate, select, [])) for select in single if _asks(select))
+    listed = any(all(_answers(candidate, select, [])) for select in single if _has_criteria(select))
     updates = bool(unwanted.updates) and _has_updates(candidate, unwanted.updates)
     return listed or updates or (bool(ranges) and _in(candidate, [], ranges))
 
@@ -249,7 +249,9 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.clusters:
         yield bool(set(candidate.cluster).intersection(wanted.clusters))
     if wanted.os:
-        yield bool(set(candidate.os).intersection(SAME.get(word.lower(), word.lower()) for word in wanted.os))
+        yield bool(
+            set(candidate.os).intersection(DISTRIBUTION_ALIASES.get(word.lower(), word.lower()) for word in wanted.os)
+        )
     if wanted.updates:
         # A target with unknown updates may have some, so it is listed as skipped.
         yield candidate.pending is None or _has_updates(candidate, wanted.updates)
@@ -262,7 +264,7 @@ def _is_named(name: str, patterns: Collection[str]) -> bool:
     return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
 
 
-def _why_not(candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
+def _skip_reason(candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
     guest = candidate.guest
     if guest is not None:
         if guest.gone_at is not None:
@@ -288,7 +290,7 @@ def _has_updates(candidate: Candidate, requested: str) -> bool:
 
 def _in(candidate: Candidate, vmids: Collection[int], ranges: list[range]) -> bool:
     vmid = _vmid(candidate)
-    return vmid is not None and (vmid in vmids or any(vmid in some for some in ranges))
+    return vmid is not None and (vmid in vmids or any(vmid in subset for subset in ranges))
 
 
 def _vmid(candidate: Candidate) -> int | None:
@@ -309,11 +311,11 @@ def _ranges(field: str, select: Select) -> list[range]:
     return found
 
 
-def _given(select: Select) -> list[str]:
+def _used_criteria(select: Select) -> list[str]:
     return [name for name, value in vars(select).items() if value and name not in {"kinds", "updates"}]
 
 
-def _asks(select: Select) -> bool:
+def _has_criteria(select: Select) -> bool:
     return select != Select()
 
 
@@ -327,5 +329,5 @@ def _os(words: Iterable[str]) -> set[str]:
     return (
         tokens
         | {FAMILIES[word] for word in tokens if word in FAMILIES}
-        | {SAME[word] for word in tokens if word in SAME}
+        | {DISTRIBUTION_ALIASES[word] for word in tokens if word in DISTRIBUTION_ALIASES}
     )

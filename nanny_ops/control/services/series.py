@@ -82,6 +82,6 @@ def merged(first: Series, second: Series) -> Series:
     rows: dict[str, dict[str, float | None]] = {}
     for item in (first, second):
         for place, key in enumerate(item.keys):
-            known_ = {name: value for name, value in item.at(place).items() if value is not None}
-            rows.setdefault(key, {}).update(known_)
+            present = {name: value for name, value in item.at(place).items() if value is not None}
+            rows.setdefault(key, {}).update(present)
     return of_rows(rows.items(), names)

@@ -26,11 +26,11 @@ from nanny_ops.protocol.enrollment import ACCESS_TOKEN_LIFETIME
 
 log = structlog.get_logger()
 #: Maximum number of cached tokens; the least recently used one is evicted.
-REMEMBERED = 20_000
+CACHE_SIZE = 20_000
 #: Seconds after which a token is looked up again although no change of rights was logged.
-KEPT = 600.0
+CACHE_SECONDS = 600.0
 #: Seconds between two checks for rights that another process has changed, and the minimum after a notification.
-TRUSTED, AT_ONCE = 5.0, 0.1
+RECHECK_INTERVAL, MIN_RECHECK_INTERVAL = 5.0, 0.1
 SIGNED_OUT = "The token was revoked by signing out; sign in again."
 
 
@@ -58,7 +58,7 @@ class Sessions:
             await self._check_rights(now.timestamp())
         known = self._known.get(token)
         # The use of an opaque token is recorded once a minute, when it is looked up.
-        longest = tokens.NOTED if tokens.is_opaque(token) else KEPT
+        longest = tokens.LAST_USED_INTERVAL if tokens.is_opaque(token) else CACHE_SECONDS
         if known is None or not 0 <= now.timestamp() - known[2] < longest:
             return await self._look_up(token, now)
         if known[1].expires <= now.timestamp():
@@ -68,11 +68,11 @@ class Sessions:
 
     def recheck(self) -> None:
         """Check for changed rights at the next request: another process may have sent a notification."""
-        self._trusted = AT_ONCE
+        self._trusted = MIN_RECHECK_INTERVAL
 
     async def _check_rights(self, at: float) -> None:
         """Clear the cache if rights have changed since the last check."""
-        self._checked_at, self._trusted = at, TRUSTED  # concurrent requests need not check as well
+        self._checked_at, self._trusted = at, RECHECK_INTERVAL  # concurrent requests need not check as well
         try:
             last, actions = await self._database.read(lambda tx: audit.actions_after(tx, self._audited))
         except Unavailable:
@@ -92,7 +92,7 @@ class Sessions:
         if before == self._forgotten:  # otherwise rights changed during the read, and this result may be stale
             self._known[token] = (principal, claims, now.timestamp())
             self._known.move_to_end(token)
-            if len(self._known) > REMEMBERED:
+            if len(self._known) > CACHE_SIZE:
                 self._known.popitem(last=False)
         return principal, claims
 
@@ -106,7 +106,7 @@ class Sessions:
 
     async def _look_up_opaque(self, secret: str, now: datetime) -> tuple[Principal, Claims]:
         found, principal = await self._database.read(lambda tx: _holder(tx, secret, now))
-        since = micros(now) - tokens.NOTED * 1_000_000
+        since = micros(now) - tokens.LAST_USED_INTERVAL * 1_000_000
         if found.last_used_at is None or found.last_used_at <= since:
             try:
                 await self._database.write(lambda tx: store.touch(tx, found.id, micros(now), since))
@@ -118,7 +118,7 @@ class Sessions:
     def forget(self, subject: str) -> None:
         """Evict a user, agent or token from the cache; call it when their rights have changed."""
         self._forgotten += 1
-        for token in [token for token, (who, *_) in self._known.items() if subject in {who.id, who.token_id}]:
+        for token in [token for token, (caller, *_) in self._known.items() if subject in {caller.id, caller.token_id}]:
             del self._known[token]
 
     def forget_all(self) -> None:
@@ -155,7 +155,7 @@ def _tokens(keyring: Keyring, user_id: str, session: str, began: float, now: dat
 
 def _find_agents(tx: Tx, presented: Sequence[Claims]) -> list[tuple[agents.Agent | None, bool]]:
     """Return the agent of each token, and whether the token is revoked."""
-    found = agents.some(tx, {claims.subject for claims in presented})
+    found = agents.get_many(tx, {claims.subject for claims in presented})
     revoked = users.revoked_among(tx, [claims.jti for claims in presented])
     return [(found.get(claims.subject), claims.jti in revoked) for claims in presented]
 

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from nanny_ops.control.services import audit
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.script import named, shipping
+from nanny_ops.control.services.script import named, shipped_scripts
 from nanny_ops.control.services.signing import Signer, is_genuine
 from nanny_ops.control.store import signature as store
 from nanny_ops.control.store.database import Tx
@@ -48,9 +48,9 @@ def adopt(tx: Tx, signer: Signer, now: datetime) -> None:
             tx,
             Key(key_pk, signer.key_id, None, signer.public_key, OWN_NAME, is_control_plane=True, added_at=micros(now)),
         )
-    ours = {script_id: checksum for script_id, _, _, checksum in shipping()}
+    own = {script_id: checksum for script_id, _, _, checksum in shipped_scripts()}
     for script_id, checksum in store.unsigned(tx, key_pk):
-        if is_new or ours.get(script_id) == checksum:
+        if is_new or own.get(script_id) == checksum:
             store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), micros(now))
 
 
@@ -120,11 +120,11 @@ def add_key(tx: Tx, person: Person, upload: SigningKeyUpload, now: datetime) -> 
 
 def endorse(tx: Tx, person: Person, key_name: str, offered: Endorsement, now: datetime) -> Key:
     """Store the endorsement of a key by another one. Raises NotFound, Forbidden, ValidationFailed, Conflict."""
-    keys, judges = _usable(tx, person, key_name), _usable(tx, person, offered.key_id)
+    keys, verifiers = _usable(tx, person, key_name), _usable(tx, person, offered.key_id)
     message = key_message(decode(keys[0].public_key, KEY_SIZE, "public_key"), _origin(keys[0]))
-    _check(judges[0], message, offered.signature)
+    _check(verifiers[0], message, offered.signature)
     for key in keys:
-        for by in judges:
+        for by in verifiers:
             store.add_endorsement(tx, key, by, offered.signature, micros(now))
     audit.note(tx, "key.endorse", keys[0].key_id, now, keys[0].team_id or "", by=offered.key_id)
     return keys[0]
@@ -198,10 +198,10 @@ def _usable(tx: Tx, person: Person, key_name: str) -> list[Key]:
     keys = [key for key in _known(tx, person, key_name) if key.team_id is None or key.team_id in teams]
     if not keys:
         raise Forbidden("This needs the role 'operator' in the team of the signing key.")
-    good = [key for key in keys if key.retired_at is None]
-    if not good:
+    active = [key for key in keys if key.retired_at is None]
+    if not active:
         raise Conflict(f"The signing key '{key_name}' is retired.")
-    return good
+    return active
 
 
 def _check(key: Key, message: bytes, signature: str) -> None:

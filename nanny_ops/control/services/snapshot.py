@@ -19,7 +19,7 @@ from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import snapshot as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.snapshot import LIVING, Snapshot
+from nanny_ops.control.store.snapshot import EXISTING_STATES, Snapshot
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import snapshot as protocol
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
@@ -60,7 +60,7 @@ def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: date
         _keep(tx, operation, scope, target, protection, now, rolled_back=bool(report.rolled_back))
     for name in report.removed:
         known = store.named(tx, scope, operation.vmid, "snapshot", name)
-        if known is not None and known.state in LIVING:
+        if known is not None and known.state in EXISTING_STATES:
             mark(tx, known, "removed", micros(now), removed_by=operation.id, reason="")
 
 
@@ -70,16 +70,16 @@ def mark(tx: Tx, row: Snapshot, state: str, at: int, **more: Any) -> None:
 
 
 def readings(
-    reports: Sequence[LxcReport | QemuReport], facts: Sequence[Fact], otherwise: int, now: int
+    reports: Sequence[LxcReport | QemuReport], facts: Sequence[Fact], fallback: int, now: int
 ) -> Iterator[Reading]:
-    """Return the guests whose snapshots a report has; ``otherwise`` is their time if the facts have none."""
+    """Return the guests whose snapshots a report has; ``fallback`` is their time if the facts have none."""
     lines = {line.object: line for line in facts if line.section == LISTS}
     for report in reports:
         kind = "lxc" if isinstance(report, LxcReport) else "qemu"
         line = lines.get(guest_key(kind, report.vmid)) or lines.get("")
         if report.snapshots is not None:
             listed = {snapshot.name: snapshot for snapshot in report.snapshots}
-            yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or otherwise, now))
+            yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or fallback, now))
 
 
 def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: int) -> None:
@@ -95,16 +95,16 @@ def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], no
 
 
 def page(
-    tx: Tx, who: Person, wanted: store.Filter, limit: int, offset: int, now: datetime
+    tx: Tx, person: Person, wanted: store.Filter, limit: int, offset: int, now: datetime
 ) -> tuple[list[SnapshotRow], int]:
     """Return a page for a person's teams, newest first, and the total number."""
-    found, total = store.page(tx, who.teams, wanted, limit, offset)
+    found, total = store.page(tx, person.teams, wanted, limit, offset)
     return to_responses(tx, found, now), total
 
 
-def show(tx: Tx, who: Person, key: str, now: datetime) -> SnapshotRow:
+def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
     """Return a snapshot or backup of a person's teams. Raises NotFound."""
-    found = store.find(tx, key, who.teams)
+    found = store.find(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no snapshot '{key[:64]}'.")
     return to_responses(tx, [found], now)[0]
@@ -112,22 +112,22 @@ def show(tx: Tx, who: Person, key: str, now: datetime) -> SnapshotRow:
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
     """Return rows as the API shows them."""
-    guests, looks = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = inventory.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
     busy = store.in_use(tx, rows, micros(now))
     found = []
     for row in rows:
         guest = guests.get((row.scope, row.vmid))
-        found.append(_shown(row, guest, looks.get_presence(row, guest), clusters, in_use=row.operation_id in busy))
+        found.append(_shown(row, guest, readings.get_presence(row, guest), clusters, in_use=row.operation_id in busy))
     return found
 
 
 def settle(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
     """Mark rows as gone if the inventory proves it; return the others."""
-    guests, looks = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     left = []
     for row in rows:
-        if looks.get_presence(row, guests.get((row.scope, row.vmid))).there is False:
+        if readings.get_presence(row, guests.get((row.scope, row.vmid))).exists is False:
             mark(tx, row, "gone", micros(now), reason=VANISHED)
         else:
             left.append(row)
@@ -164,7 +164,7 @@ def _keep(
         seen_at=known.seen_at if known else None,
         expires_at=_expiry(operation, made_at) if kind == "snapshot" and state == "kept" else None,
     )
-    if known is not None and known.state not in LIVING:  # its state is already known
+    if known is not None and known.state not in EXISTING_STATES:  # its state is already known
         row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
     store.put(tx, row, known=known is not None)
 
@@ -181,13 +181,15 @@ def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
     listed = read.snapshots.get(row.name)
     if listed is None:
         # If it was listed before, that reading was older, whatever the time of this one.
-        if row.state in LIVING and (row.seen_at or read.at > (row.made_at or row.created_at) + LAG):
+        if row.state in EXISTING_STATES and (row.seen_at or read.at > (row.made_at or row.created_at) + LAG):
             mark(tx, row, "gone", now, reason=VANISHED)
         return
     seen = replace(row, seen_at=max(row.seen_at or 0, read.at), made_at=row.made_at or listed.at * SECOND)
     if row.state == "gone" or (row.state == "removed" and read.at > row.state_at + LONG_LAG):
-        why = "It was marked as gone, but Proxmox VE lists it again."
-        seen = replace(seen, state="kept" if row.operation_id else "foreign", state_at=now, reason=why, removed_by=None)
+        reason = "It was marked as gone, but Proxmox VE lists it again."
+        seen = replace(
+            seen, state="kept" if row.operation_id else "foreign", state_at=now, reason=reason, removed_by=None
+        )
     if seen != row:
         store.put(tx, seen, known=True)
 
@@ -195,14 +197,14 @@ def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
 def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: int) -> None:
     """Record a snapshot that no order has reported; its description may name the order that made it."""
     made_by = protocol.maker_of(listed.description)
-    maker = store.maker(tx, made_by, place.team_id, read.vmid) if made_by else None
-    state, why = (
+    creator = store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
+    state, reason = (
         "foreign",
         "Its name has the prefix of nanny-ops, but no known order made it; it is never removed automatically.",
     )
-    if maker is not None:
-        state = "made" if maker.status in OPEN else "kept"
-        why = "" if state == "made" else "The order that made it did not report it."
+    if creator is not None:
+        state = "made" if creator.status in OPEN else "kept"
+        reason = "" if state == "made" else "The order that made it did not report it."
     row = Snapshot(
         id=f"snapshot-{uuid.uuid4()}",
         team_id=place.team_id,
@@ -211,11 +213,11 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now:
         vmid=read.vmid,
         kind="snapshot",
         name=plain(listed.name),
-        agent_id=maker.agent_id if maker is not None else agent_id,
-        operation_id=maker.id if maker is not None else None,
+        agent_id=creator.agent_id if creator is not None else agent_id,
+        operation_id=creator.id if creator is not None else None,
         state=state,
         state_at=now,
-        reason=why,
+        reason=reason,
         created_at=now,
         made_at=listed.at * SECOND or None,
         seen_at=read.at,
@@ -230,8 +232,8 @@ def _shown(row: Snapshot, guest: Any, presence: Presence, clusters: Mapping[str,
         name=row.name,
         storage=row.storage,
         state=row.state,  # type: ignore[arg-type]
-        there=presence.there,
-        why=" ".join(word for word in (presence.why, row.reason) if word),
+        there=presence.exists,
+        why=" ".join(word for word in (presence.reason, row.reason) if word),
         checked_at=stamp_micros(presence.checked_at),
         age_seconds=presence.age_seconds,
         guest_id=None if guest is None else guest.id,

@@ -8,7 +8,7 @@ from typing import Any
 from nanny_ops.control.services.usage import guest_key
 from nanny_ops.control.store import snapshot as store
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.snapshot import LIVING, Snapshot
+from nanny_ops.control.store.snapshot import EXISTING_STATES, Snapshot
 from nanny_ops.protocol.clock import micros, stamp_micros
 
 #: Age from which a list says nothing about the present; lists are read once an hour.
@@ -23,10 +23,10 @@ SECTIONS = {"snapshot": "guest.snapshots", "backup": "guest.backup"}
 class Presence:
     """The result; ``there`` is None if unknown. Times in microseconds."""
 
-    there: bool | None
+    exists: bool | None
     checked_at: int | None = None
     age_seconds: int | None = None
-    why: str = ""
+    reason: str = ""
 
 
 @dataclass(frozen=True)
@@ -43,37 +43,37 @@ class LastReadings:
 
     def get_presence(self, row: Snapshot, guest: Any) -> Presence:
         """Return whether a snapshot or backup exists; ``guest`` is its guest's row, None if never reported."""
-        if row.state not in LIVING:
+        if row.state not in EXISTING_STATES:
             return Presence(False, row.state_at, self._age(row.state_at))
         if guest is None:
-            return Presence(None, why=f"No agent has reported guest {row.vmid} yet.")
+            return Presence(None, reason=f"No agent has reported guest {row.vmid} yet.")
         if guest.gone_at is not None and row.kind == "snapshot":
             return Presence(
                 False, guest.gone_at, self._age(guest.gone_at), "Its guest was destroyed, and the snapshot with it."
             )
         line = self._line(row, guest)
-        if (reported := self._by_its_maker(row, guest, line)) is not None:
+        if (reported := self._from_creating_order(row, guest, line)) is not None:
             return reported
         if line is None or line.at is None:
-            return Presence(None, why="" if line is None else line.reason)
+            return Presence(None, reason="" if line is None else line.reason)
         age = self._age(line.at)
         if guest.unknown_since is not None:
             since = stamp_micros(guest.unknown_since)
             return Presence(None, line.at, age, f"No agent has reported its guest since {since}.")
         if line.state != "ok" or self.now - line.at > STALE // timedelta(microseconds=1):
-            why = line.reason or f"Its guest was last checked {age // 3600} hours ago."
-            return Presence(None, line.at, age, why)
-        there = _listed(row, guest.body, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
-        return Presence(there, line.at, age, _HIDDEN if there is None and row.kind == "backup" else "")
+            reason = line.reason or f"Its guest was last checked {age // 3600} hours ago."
+            return Presence(None, line.at, age, reason)
+        exists = _listed(row, guest.body, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
+        return Presence(exists, line.at, age, _HIDDEN if exists is None and row.kind == "backup" else "")
 
-    def _by_its_maker(self, row: Snapshot, guest: Any, line: Any) -> Presence | None:
+    def _from_creating_order(self, row: Snapshot, guest: Any, line: Any) -> Presence | None:
         """Return the result from the order that made it, if there was no reading since."""
-        made = row.made_at or row.created_at
-        later = line is not None and line.at is not None and line.at > made + LAG
-        fresh = self.now - made <= STALE // timedelta(microseconds=1)
+        created_at = row.made_at or row.created_at
+        later = line is not None and line.at is not None and line.at > created_at + LAG
+        fresh = self.now - created_at <= STALE // timedelta(microseconds=1)
         if row.state not in ("kept", "rolled_back") or later or not fresh or guest.unknown_since is not None:
             return None
-        return Presence(True, made, self._age(made))
+        return Presence(True, created_at, self._age(created_at))
 
     def _line(self, row: Snapshot, guest: Any) -> Any:
         """Return the fact about a guest's lists; facts about backups have the name of their node."""
@@ -94,18 +94,18 @@ def _listed(row: Snapshot, body: Mapping[str, Any], at: int) -> bool | None:
         return None
     if any(snapshot.get("name") == row.name for snapshot in listed):
         return True
-    made = row.made_at or row.created_at
-    return False if at > made + LAG else None  # a list from before its creation proves nothing
+    created_at = row.made_at or row.created_at
+    return False if at > created_at + LAG else None  # a list from before its creation proves nothing
 
 
 def _newest(row: Snapshot, body: Mapping[str, Any], at: int) -> bool | None:
     backup = body.get("backup") or {}
     if backup.get("last_volume") == row.name:
         return True
-    made = row.made_at or row.created_at
-    if at <= made + LAG:
+    created_at = row.made_at or row.created_at
+    if at <= created_at + LAG:
         return True
     nothing_newer = backup.get("found") is False or (
-        backup.get("found") and backup.get("last_at", 0) * 1_000_000 < made
+        backup.get("found") and backup.get("last_at", 0) * 1_000_000 < created_at
     )
     return False if nothing_newer else None

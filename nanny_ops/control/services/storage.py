@@ -26,7 +26,7 @@ def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str
         now[key] = new
         if old is not None and (old.full_since is None) != (new.full_since is None):
             changes.append(_change(new))
-            now |= _as_full(now, new)
+            now |= _copy_shared_usage(now, new)
     fresh = [row for key, row in now.items() if key not in known]
     store.put(tx, fresh, [row for key, row in now.items() if key in known and row != known[key]])
     return changes
@@ -39,7 +39,7 @@ def drop_removed(tx: Tx, place: Place, reports: Iterable[StorageReport], nodes: 
     store.drop(tx, [row.id for key, row in rows.items() if row.node in nodes and key not in listed])
 
 
-def _as_full(rows: Rows, like: Storage) -> Rows:
+def _copy_shared_usage(rows: Rows, like: Storage) -> Rows:
     """Copy the usage of a shared storage to its rows of other nodes, so that they cause no further events."""
     same = {key: row for key, row in rows.items() if like.shared and row.shared and row.name == like.name}
     return {key: replace(row, full_since=like.full_since) for key, row in same.items()}

@@ -69,7 +69,7 @@ def to_response(option: Option) -> SupplyOption:
     return SupplyOption(**{name: value for name, value in option._asdict().items() if name != "team_id"})
 
 
-def normalised(option: Option) -> dict[str, float]:
+def parse_specifications(option: Option) -> dict[str, float]:
     """Return the recognised specifications that can be read as numbers; sizes are in GiB."""
     found = {name: gibibytes(option.specifications.get(name)) for name in SIZES}
     for name in NUMBERS:
@@ -110,8 +110,8 @@ def _invalid(name: str, advice: str) -> ValidationFailed:
     return ValidationFailed(f"{name}: {advice}.", field=name)
 
 
-def _is_within(value: Any, most: int) -> bool:
-    return type(value) in {int, float} and bool(0 <= value <= most)
+def _is_within(value: Any, limit: int) -> bool:
+    return type(value) in {int, float} and bool(0 <= value <= limit)
 
 
 def _is_storable(value: Any, depth: int) -> bool:

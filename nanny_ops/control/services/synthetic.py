@@ -71,7 +71,7 @@ async def perform(job: jobs.Job) -> dict[str, Any]:
 def cancel(tx: Tx, person: Person, job_id: str, now: datetime) -> Operation:
     """Cancel a job of the person. Raises NotFound, Forbidden, Conflict."""
     person.allow("patch")
-    return jobs.cancel(tx, generation.own(tx, person, job_id, KIND.name), now)
+    return jobs.cancel(tx, generation.get_own(tx, person, job_id, KIND.name), now)
 
 
 def preview(tx: Tx, person: Person, workload: str, size: int, corpus_id: str | None, now: datetime) -> SyntheticPreview:

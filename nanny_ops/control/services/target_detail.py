@@ -16,7 +16,7 @@ from nanny_ops.control.store import package_exception, patch_review, proxmox, se
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.package import Package
-from nanny_ops.control.store.package_exception import Held, Tagged
+from nanny_ops.control.store.package_exception import HeldPackage, TaggedGuest
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_report import System
@@ -36,7 +36,7 @@ class TargetDetail:
     system: System | None
     support: EndOfLife
     packages: list[Package]
-    holds: list[Held]
+    holds: list[HeldPackage]
     orders: list[NamedOrder]
 
 
@@ -51,42 +51,44 @@ def agent_on(tx: Tx, resource: proxmox.Guest | proxmox.Node) -> Agent | None:
     return agent if agent and agent.status != "revoked" else None
 
 
-def of_guest(tx: Tx, who: Person, guest_id: str, now: datetime) -> TargetDetail:
+def of_guest(tx: Tx, person: Person, guest_id: str, now: datetime) -> TargetDetail:
     """Return the detail of a guest. Raises NotFound."""
-    guest = proxmox.guest(tx, guest_id, who.teams)
+    guest = proxmox.guest(tx, guest_id, person.teams)
     if guest is None:
         raise NotFound(f"There is no guest '{guest_id[:64]}'.")
-    enrolled, _ = agents.page(tx, [guest.team_id], upkeep.EVERY, 0)
+    enrolled, _ = agents.page(tx, [guest.team_id], upkeep.MAX_ROWS, 0)
     members = [agent for agent in enrolled if (agent.cluster_pk or agent.id) == guest.scope]
     assessed = upkeep.assess(tx, (), [guest], upkeep.unreported(tx, [guest], now), now)[guest.id]
-    return _detail(tx, who.within(guest.team_id), guest, members, assessed, now)
+    return _detail(tx, person.within(guest.team_id), guest, members, assessed, now)
 
 
-def of_host(tx: Tx, who: Person, agent_id: str, now: datetime) -> TargetDetail:
+def of_host(tx: Tx, person: Person, agent_id: str, now: datetime) -> TargetDetail:
     """Return the detail of an agent's host. Raises NotFound."""
-    agent = seen_by(tx, who, agent_id)
-    return _detail(tx, who.within(agent.team_id), None, [agent], upkeep.assess(tx, [agent], (), (), now)[agent.id], now)
+    agent = seen_by(tx, person, agent_id)
+    return _detail(
+        tx, person.within(agent.team_id), None, [agent], upkeep.assess(tx, [agent], (), (), now)[agent.id], now
+    )
 
 
-def of_nodes(tx: Tx, who: Person, nodes: Sequence[Mapping[str, Any]], now: datetime) -> dict[str, Assessment]:
+def of_nodes(tx: Tx, person: Person, nodes: Sequence[Mapping[str, Any]], now: datetime) -> dict[str, Assessment]:
     """Return the upkeep of those of some listed nodes that have an agent, by the node's id."""
-    reporting = selection.reporting(tx, who.teams)
+    reporting = selection.reporting(tx, person.teams)
     homes = {node["id"]: reporting.get((node["cluster"] or node["agent_id"], node["name"]), "") for node in nodes}
-    assessed = upkeep.assess(tx, list(agents.some(tx, set(homes.values())).values()), (), (), now)
+    assessed = upkeep.assess(tx, list(agents.get_many(tx, set(homes.values())).values()), (), (), now)
     return {key: assessed[agent_id] for key, agent_id in homes.items() if agent_id in assessed}
 
 
 def _detail(
-    tx: Tx, who: Person, guest: proxmox.Guest | None, members: list[Agent], assessed: Assessment, now: datetime
+    tx: Tx, person: Person, guest: proxmox.Guest | None, members: list[Agent], assessed: Assessment, now: datetime
 ) -> TargetDetail:
-    target, place = (f"{guest.kind}:{guest.vmid}", Tagged(guest.id, guest.tags)) if guest else ("host", None)
+    target, place = (f"{guest.kind}:{guest.vmid}", TaggedGuest(guest.id, guest.tags)) if guest else ("host", None)
     active = [agent for agent in members if agent.status != "revoked"]
     system = System(**assessed.kept.body["system"]) if assessed.kept.body.get("system") else None
-    exceptions = package_exception.active(tx, who.chosen, micros(now))
+    exceptions = package_exception.active(tx, person.chosen, micros(now))
     since = guest.created_at if guest else 0  # before that, another guest may have had its VMID
-    history = order_history.visible(who, target=target, agents=[agent.id for agent in members], since=since)
+    history = order_history.visible(person, target=target, agents=[agent.id for agent in members], since=since)
     return TargetDetail(
-        team_id=who.chosen,
+        team_id=person.chosen,
         agent=agent_on(tx, guest) if guest else next(iter(active), None),
         guest=guest,
         upkeep=assessed,

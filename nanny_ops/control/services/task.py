@@ -27,8 +27,8 @@ def ingest(
     recent = {report.upid: report for report in reports if report.start * SECOND >= keep_since}
     if not recent:
         return []
-    there = store.known(tx, place.scope, recent.keys())
-    rows = [_row(place, report, agent_id, at) for upid, report in recent.items() if upid not in there]
+    existing = store.known(tx, place.scope, recent.keys())
+    rows = [_row(place, report, agent_id, at) for upid, report in recent.items() if upid not in existing]
     store.add(tx, rows)
     return [_failed(row) for row in rows if row.kind in BACKUPS and (row.ended_at or row.started_at) >= known_since]
 

@@ -33,10 +33,10 @@ from nanny_ops.protocol.user import Role
 
 NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 #: Content with which a team cannot even be purged.
-LIVING = ("agents", "open playbook runs")
+BLOCKING_CONTENT = ("agents", "open playbook runs")
 #: What to do about such content, and about any other.
-KEPT = "Move its agents or revoke them, and wait for its runs or cancel them."
-LEFT = "Move its agents ('nanny-ops agent move'); 'purge' (--purge) deletes the rest with the team."
+PURGE_HINT = "Move its agents or revoke them, and wait for its runs or cancel them."
+CONTENT_HINT = "Move its agents ('nanny-ops agent move'); 'purge' (--purge) deletes the rest with the team."
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int, name: str = "") -> tuple[list[wire.Team], int]:
@@ -69,7 +69,7 @@ def visible(tx: Tx, person: Person, named: str) -> Team:
 
 def add(tx: Tx, person: Person, request: wire.TeamRequest, now: datetime) -> Team:
     """Create a team. Raises Forbidden, ValidationFailed, Conflict."""
-    _demand_installation(tx, person)
+    _require_installation_admin(tx, person)
     name = _free(tx, request.name)
     team_id = f"team-{uuid.uuid4()}"
     store.add(tx, team_id, name, micros(now))
@@ -79,7 +79,7 @@ def add(tx: Tx, person: Person, request: wire.TeamRequest, now: datetime) -> Tea
 
 def rename(tx: Tx, person: Person, named: str, request: wire.TeamRequest, now: datetime) -> Team:
     """Rename a team; the same name changes nothing. Raises NotFound, Forbidden, ValidationFailed, Conflict."""
-    _demand_installation(tx, person)
+    _require_installation_admin(tx, person)
     team = visible(tx, person, named)
     if request.name != team.name:
         name = _free(tx, request.name)
@@ -93,15 +93,17 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
 
     Raises NotFound, Forbidden, and Conflict with counts of the content.
     """
-    _demand_installation(tx, person)
+    _require_installation_admin(tx, person)
     team = visible(tx, person, named)
     if team.id == store.DEFAULT:
         raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
     things.lock(tx)
     left = content.count(tx, team.id, micros(now))
-    if stays := {what: left[what] for what in left if not purge or what in LIVING}:
-        listed = ", ".join(f"{number} {what if number > 1 else what[:-1]}" for what, number in stays.items())
-        raise Conflict(f"The team '{team.name}' is not empty: {listed}. {KEPT if purge else LEFT}", content=stays)
+    if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
+        listed = ", ".join(f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in remaining.items())
+        raise Conflict(
+            f"The team '{team.name}' is not empty: {listed}. {PURGE_HINT if purge else CONTENT_HINT}", content=remaining
+        )
     for operation_id in content.operation_ids(tx, team.id):
         outputs.forget(operation_id)
     content.drop(tx, team.id)
@@ -117,14 +119,14 @@ def members(tx: Tx, person: Person, named: str, limit: int, offset: int) -> tupl
 
 
 def set_member(
-    tx: Tx, person: Person, named: str, who: str, request: wire.MemberRequest, now: datetime
+    tx: Tx, person: Person, named: str, actor: str, request: wire.MemberRequest, now: datetime
 ) -> tuple[wire.Member, bool]:
     """Set the role of an account, by id or e-mail address, in a team; return it, and whether the role changed.
 
     An account that is only in other teams must be one that the person may change; admins of the installation may
     change all. Raises NotFound, Forbidden, Conflict.
     """
-    team_id, user = _meant(tx, person, named, who)
+    team_id, user = _resolve_member(tx, person, named, actor)
     before = store.roles_of(tx, user.id).get(team_id)
     if before != request.role:
         account.spare_admins(tx, person, user, "change")
@@ -134,9 +136,9 @@ def set_member(
     return _member(store.Member(user.id, user.email, user.name, request.role, user.disabled)), before != request.role
 
 
-def remove_member(tx: Tx, person: Person, named: str, who: str, now: datetime) -> wire.Member:
+def remove_member(tx: Tx, person: Person, named: str, actor: str, now: datetime) -> wire.Member:
     """Remove an account from a team, without deleting it. Raises NotFound, Forbidden, Conflict."""
-    team_id, user = _meant(tx, person, named, who)
+    team_id, user = _resolve_member(tx, person, named, actor)
     role = store.roles_of(tx, user.id).get(team_id)
     if role is None:
         raise NotFound(f"{user.email} is not in this team.")
@@ -156,21 +158,21 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
     agent = seen_by(tx, person, agent_id)
     team_id = person.team_for("admin", named=request.team_id)
     person.require(agent.team_id, "admin")
-    account.demand_present_rights(tx, person)
+    account.require_current_rights(tx, person)
     if agent.team_id == team_id:
         return []
-    going = agents.of_cluster(tx, agent.cluster_pk, agent.team_id) if agent.cluster_pk else [agent]
-    others = sorted(item.hostname for item in going if item.id != agent.id and item.status != "revoked")
+    moving = agents.of_cluster(tx, agent.cluster_pk, agent.team_id) if agent.cluster_pk else [agent]
+    others = sorted(item.hostname for item in moving if item.id != agent.id and item.status != "revoked")
     if others and not request.cluster:
         raise Conflict(
             f"{agent.hostname} is in a cluster with {', '.join(others)}, and a cluster belongs to one team; "
             "move them all with 'cluster' (--cluster).",
             hostnames=others,
         )
-    ids = [item.id for item in going]
+    ids = [item.id for item in moving]
     _settle_orders(tx, ids, now)
     content.move(tx, ids, _joined(tx, agent, team_id), agent.team_id, team_id)
-    for item in going:
+    for item in moving:
         for where in (agent.team_id, team_id):  # logged for admins of both teams
             audit.note(
                 tx, "agent.move", item.id, now, where, hostname=item.hostname, before=agent.team_id, after=team_id
@@ -203,16 +205,16 @@ def _settle_orders(tx: Tx, agent_ids: list[str], now: datetime) -> None:
         operations.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
 
 
-def _meant(tx: Tx, person: Person, named: str, who: str) -> tuple[str, users.User]:
+def _resolve_member(tx: Tx, person: Person, named: str, actor: str) -> tuple[str, users.User]:
     team_id = person.team_for("admin", named=named)
-    account.demand_present_rights(tx, person)
-    user = users.by_email(tx, who) if "@" in who else users.get(tx, who)
+    account.require_current_rights(tx, person)
+    user = users.by_email(tx, actor) if "@" in actor else users.get(tx, actor)
     if user is None or team_id not in store.roles_of(tx, user.id):
-        mine = account.reach(person)
-        user = None if user is None else users.one(tx, user.id, mine)
+        own = account.reach(person)
+        user = None if user is None else users.get_locked(tx, user.id, own)
     if user is None:
         raise NotFound(
-            f"There is no account '{who[:255]}' that you may add. Create one with 'nanny-ops user add', or ask an "
+            f"There is no account '{actor[:255]}' that you may add. Create one with 'nanny-ops user add', or ask an "
             "admin of the installation to add it."
         )
     if user.is_admin:
@@ -220,12 +222,12 @@ def _meant(tx: Tx, person: Person, named: str, who: str) -> tuple[str, users.Use
     return team_id, user
 
 
-def _demand_installation(tx: Tx, person: Person) -> None:
+def _require_installation_admin(tx: Tx, person: Person) -> None:
     if not person.is_admin:
         raise Forbidden(
             "Only an admin of the installation may do that, signed in with a password; a token works in one team."
         )
-    account.demand_present_rights(tx, person)
+    account.require_current_rights(tx, person)
 
 
 def _free(tx: Tx, name: str) -> str:

@@ -88,15 +88,15 @@ def _make(tx: Tx, team_id: str, now: datetime) -> store.Key:
     fresh = Ed25519PrivateKey.generate()
     line = fresh.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
     text = fresh.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
-    made = store.Key(line, secret_box.seal(tx, PURPOSE, team_id, text))
-    store.change(tx, team_id, ssh_public_key=made.public, ssh_private_key=made.sealed)
-    audit.note(tx, "team.key", team_id, now, team_id, fingerprint=_fingerprint(made.public))
-    return made
+    key = store.Key(line, secret_box.seal(tx, PURPOSE, team_id, text))
+    store.change(tx, team_id, ssh_public_key=key.public, ssh_private_key=key.sealed)
+    audit.note(tx, "team.key", team_id, now, team_id, fingerprint=_fingerprint(key.public))
+    return key
 
 
 def _public_of(file: Path) -> str:
     """Return the public half of a key's file, or else the content of the .pub file beside it. Raises NotConfigured."""
-    beside = file.with_name(f"{file.name}.pub")
+    public_file = file.with_name(f"{file.name}.pub")
     try:
         data = text_file.pem(file.read_bytes())
         load = load_ssh_private_key if b"OPENSSH" in data else load_pem_private_key
@@ -105,7 +105,7 @@ def _public_of(file: Path) -> str:
         raise NotConfigured(f"Cannot read the file of the SSH key: {error.strerror}.", setting=SETTING) from error
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:  # it has a passphrase, or is a hardware key
         try:
-            return " ".join(text_file.decode(beside.read_bytes()).split()[:2])
+            return " ".join(text_file.decode(public_file.read_bytes()).split()[:2])
         except (OSError, ValueError):
             message = "Cannot read the public half of the SSH key; save it beside the key's file, as FILE.pub."
             raise NotConfigured(message, setting=SETTING) from error

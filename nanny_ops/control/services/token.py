@@ -26,7 +26,7 @@ from nanny_ops.protocol.token import AGENT_PREFIX, OPERATOR_PREFIX, EnrollmentTo
 #: Kinds of tokens by the route that lists them.
 FLEET, OWN = ("enrollment",), ("operator", "agent")
 #: Seconds after a use in which further ones are not recorded.
-NOTED = 60
+LAST_USED_INTERVAL = 60
 
 
 def is_opaque(token: str) -> bool:
@@ -141,9 +141,9 @@ def to_response(token: Token, now: datetime) -> wire.Token:
     return wire.Token(**{**known, **instants, "condition": condition(token, now)})
 
 
-def issued(made: tuple[Token, str], now: datetime) -> wire.TokenIssued:
+def issued(created: tuple[Token, str], now: datetime) -> wire.TokenIssued:
     """Return a new token with its secret, for the one time that it is shown."""
-    token, secret = made
+    token, secret = created
     return wire.TokenIssued(**asdict(to_response(token, now)), token=secret)
 
 

@@ -79,15 +79,17 @@ def place(
     thread = _open_thread(tx, person, question, settings, now)
     scopes = None if person.scopes is None else sorted(person.scopes)
     rights = {"teams": sorted(person.teams), "scopes": scopes, "token_id": person.token_id, "chosen": person.chosen}
-    made = job.build("run", thread.team_id, person.id, {"rights": rights}, now, _target(thread))
-    run_id = question.run_id or made.id
+    order = job.build("run", thread.team_id, person.id, {"rights": rights}, now, _target(thread))
+    run_id = question.run_id or order.id
     given = {"references": list(references), "user_request": question.context}
     metadata = question.metadata | {name: value for name, value in given.items() if value}
     message = threads.append(tx, thread.id, run_id, "user", question.text, metadata, now)
-    operations.create(tx, replace(made, created_at=message.created_at, request_key=key.name, request_digest=key.digest))
+    operations.create(
+        tx, replace(order, created_at=message.created_at, request_key=key.name, request_digest=key.digest)
+    )
     runs.add(
         tx,
-        operation_id=made.id,
+        operation_id=order.id,
         team_id=thread.team_id,
         owner_id=person.id,
         key=run_id,
@@ -98,7 +100,7 @@ def place(
     if question.restarts_chat:
         threads.archive(tx, person, thread.id, now)
         threads.create(tx, person, ThreadRequest(), now, question.chat_id)
-    return runs.get(tx, made.id)
+    return runs.get(tx, order.id)
 
 
 def _find_repeated(tx: Tx, person: Person, question: Question, key: RequestKey, now: datetime) -> Run | None:

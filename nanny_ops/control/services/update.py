@@ -38,7 +38,7 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         del person
         if agent.dialect == NANNYAGENT:
             raise Conflict("Agents of the older dialect cannot update themselves; install this one in their place.")
-        policy.demand(tx, agent, self.name, None, now)
+        policy.require_allowed(tx, agent, self.name, None, now)
         release = _find_release(tx, agent, request.release_id)
         for other in rows.open_of(tx, agent.id):
             if other.kind == self.name:
@@ -53,9 +53,9 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         }
         return Draft(target=TARGET, spec=spec)
 
-    def read_result(self, result: UpdateResult, *, good: bool) -> dict[str, Any]:
+    def read_result(self, result: UpdateResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the version that runs after the update."""
-        del good
+        del succeeded
         return {"version": plain(result.version)}
 
     def to_record(self, operation: Operation) -> UpdateRecord:

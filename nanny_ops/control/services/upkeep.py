@@ -31,12 +31,12 @@ DAY = 86_400_000_000
 #: Microseconds after which the result of a scan is stale.
 STALE = 7 * DAY
 #: Keys of a report that are stored, and the maximum length of each list among them.
-KEPT, MOST = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest"), 100
+RESTART_FIELDS, MAX_ITEMS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest"), 100
 #: Maximum targets examined for one response.
-EVERY = 100_000
+MAX_ROWS = 100_000
 #: Maximum targets that a query names; beyond that whole clusters are read.
-NAMED_AT_ONCE = 1_000
-NOTHING = Pending(0, 0, 0)
+MAX_KEYS_PER_QUERY = 1_000
+NONE_PENDING = Pending(0, 0, 0)
 AnyGuest = inventory.Guest | selection.GuestSummary
 #: As released: programs may compare it.
 NEVER = "Nobody has looked yet."
@@ -46,7 +46,7 @@ UNREPORTED = "No agent reports it now."
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wanted:
+class TargetFilter:
     """Filter for targets; None and an empty string match everything."""
 
     state: str = ""
@@ -56,7 +56,7 @@ class Wanted:
 
 
 @dataclass(frozen=True)
-class _Known:
+class _Lookup:
     """The data for the rows of one response."""
 
     upkeep: Mapping[tuple[str, str], Upkeep]
@@ -106,30 +106,32 @@ class Assessment(NamedTuple):
 def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, whole: bool) -> None:
     """Store the result of a patch; ``whole`` says that all packages of the target were checked."""
     before = _before(tx, operation)
-    good = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
-    trouble = "" if good else f"{operation.outcome}: {operation.reason}"[:1000]
-    after = replace(before, tried_at=micros(now), trouble=trouble, body={**before.body, **_report_fields(report)})
+    succeeded = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
+    problem = "" if succeeded else f"{operation.outcome}: {operation.reason}"[:1000]
+    after = replace(before, tried_at=micros(now), trouble=problem, body={**before.body, **_report_fields(report)})
     if whole:
         after = replace(after, looked_at=micros(now), operation_id=operation.id, agent_id=operation.agent_id)
     store.put(tx, after)
     _emit_restart(tx, operation, before, after, now)
 
 
-def page(tx: Tx, who: Person, wanted: Wanted, limit: int, offset: int, now: datetime) -> tuple[list[UpkeepRow], int]:
+def page(
+    tx: Tx, person: Person, wanted: TargetFilter, limit: int, offset: int, now: datetime
+) -> tuple[list[UpkeepRow], int]:
     """Return a page of targets in a person's teams, the worst first, and the total.
 
     These are hosts with an agent, and guests that are not templates.
     """
-    enrolled, _ = agents.page(tx, who.teams, EVERY, 0)
+    enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
     hosts = [item for item in enrolled if item.status != "revoked"]
-    guests = [item for item in selection.guest_summaries(tx, who.teams) if not item.template]
+    guests = [item for item in selection.guest_summaries(tx, person.teams) if not item.template]
     places = {item.cluster_pk for item in hosts} | {item.cluster_pk for item in guests}
     clusters = inventory.cluster_names(tx, {pk for pk in places if pk})
-    known = _known(tx, who.teams, None, None, clusters, now)
+    known = _known(tx, person.teams, None, None, clusters, now)
     mute = unreported(tx, guests, now)
-    judged: list[tuple[Assessment, Agent | AnyGuest]] = [(_assess_host(item, known), item) for item in hosts]
-    judged += [(_assess_guest(item, known, unknown=item.id in mute), item) for item in guests]
-    found = judged if wanted == Wanted() else [pair for pair in judged if _matches(pair[0], wanted, known)]
+    assessed: list[tuple[Assessment, Agent | AnyGuest]] = [(_assess_host(item, known), item) for item in hosts]
+    assessed += [(_assess_guest(item, known, unknown=item.id in mute), item) for item in guests]
+    found = assessed if wanted == TargetFilter() else [pair for pair in assessed if _matches(pair[0], wanted, known)]
     found.sort(key=_severity)
     return [_row(state, item, known) for state, item in found[offset : offset + limit]], len(found)
 
@@ -152,7 +154,7 @@ def assess(
     scopes = {item.cluster_pk or item.id for item in hosts} | {item.scope for item in guests}
     targets = {host_key(item.id) for item in hosts} | {f"{item.kind}:{item.vmid}" for item in guests}
     # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
-    known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= NAMED_AT_ONCE else None, {}, now)
+    known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= MAX_KEYS_PER_QUERY else None, {}, now)
     return {item.id: _assess_host(item, known) for item in hosts} | {
         item.id: _assess_guest(item, known, unknown=item.id in mute) for item in guests
     }
@@ -182,11 +184,11 @@ def _known(
     targets: Collection[str] | None,
     clusters: Mapping[str, str],
     now: datetime,
-) -> _Known:
+) -> _Lookup:
     kept = store.of_teams(tx, teams, scopes, targets)
-    scanners = agents.some(tx, {item.agent_id for item in kept.values() if item.agent_id})
+    scanners = agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id})
     silent = {item.id for item in scanners.values() if item.last_seen is not None and is_silent(item, now)}
-    return _Known(kept, store.pending(tx, teams, scopes, targets), clusters, scanners, silent, now, micros(now))
+    return _Lookup(kept, store.pending(tx, teams, scopes, targets), clusters, scanners, silent, now, micros(now))
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -216,8 +218,8 @@ def host_key(agent_id: str) -> str:
 def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     if report is None:
         return {}
-    fields: dict[str, Any] = {name: getattr(report, name) for name in KEPT}
-    fields = {name: value[:MOST] if isinstance(value, list) else value for name, value in fields.items()}
+    fields: dict[str, Any] = {name: getattr(report, name) for name in RESTART_FIELDS}
+    fields = {name: value[:MAX_ITEMS] if isinstance(value, list) else value for name, value in fields.items()}
     if report.reboot_required is None:  # a run that could not determine it keeps the stored value
         fields = {name: value for name, value in fields.items() if not name.startswith("reboot_")}
     fields["left"] = len(report.left)
@@ -238,16 +240,16 @@ def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, n
     change.emit(tx, where, [event], micros(now))
 
 
-def _assess_host(agent: Agent, known: _Known) -> Assessment:
+def _assess_host(agent: Agent, known: _Lookup) -> Assessment:
     unknown = agent.last_seen is not None and is_silent(agent, known.now)
     return _assess(known, (agent.cluster_pk or agent.id, host_key(agent.id)), unknown=unknown)
 
 
-def _assess_guest(guest: AnyGuest, known: _Known, *, unknown: bool) -> Assessment:
+def _assess_guest(guest: AnyGuest, known: _Lookup, *, unknown: bool) -> Assessment:
     return _assess(known, (guest.scope, f"{guest.kind}:{guest.vmid}"), unknown=unknown)
 
 
-def _assess(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment:
+def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessment:
     """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
     kept = known.upkeep.get(key)
     if kept is None:
@@ -255,16 +257,16 @@ def _assess(known: _Known, key: tuple[str, str], *, unknown: bool) -> Assessment
     scanner = scanned_by(kept, known.agents)
     if scanner is not None and scanner.status == "revoked":
         kept = Upkeep(scope=key[0], target=key[1], team_id="", trouble=REVOKED.format(scanner.hostname))
-    waits = known.pending.get(key, NOTHING)
-    state, why = _state(kept, waits, known.instant)
+    waits = known.pending.get(key, NONE_PENDING)
+    state, reason = _state(kept, waits, known.instant)
     is_silent_now = scanner is not None and scanner.id in known.silent
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
-        doubt = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
-        state, why = "unknown", f"{doubt} {why}".strip()
-    return Assessment(kept, waits, state, why)
+        caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
+        state, reason = "unknown", f"{caveat} {reason}".strip()
+    return Assessment(kept, waits, state, reason)
 
 
-def _row(found: Assessment, target: Agent | AnyGuest, known: _Known) -> UpkeepRow:
+def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup) -> UpkeepRow:
     """Return a target as the API shows it."""
     kept, is_host = found.kept, isinstance(target, Agent)
     system = System(**kept.body["system"]) if kept.body.get("system") else None
@@ -303,7 +305,7 @@ def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str
     return "pending" if waits.count else "up_to_date", kept.trouble
 
 
-def _matches(found: Assessment, wanted: Wanted, known: _Known) -> bool:
+def _matches(found: Assessment, wanted: TargetFilter, known: _Lookup) -> bool:
     return (
         wanted.state in ("", found.state)
         and (not wanted.support or wanted.support == known.support(found.kept.body.get("system")).state)

@@ -30,7 +30,7 @@ class DaySummary(NamedTuple):
 
 _FORMAT = struct.Struct(f"<{len(DaySummary._fields)}f")
 #: Agents may report any number; larger ones do not fit the format.
-_LARGEST = 1e30
+_MAX_VALUE = 1e30
 
 
 def summarize(day: Series) -> bytes:
@@ -43,15 +43,15 @@ def summarize(day: Series) -> bytes:
     last = next(((disk[slot], slot / len(disk)) for slot in reversed(range(len(disk))) if disk[slot] > 0), (NAN, NAN))
     summary = DaySummary(
         len(running),
-        *_centre(cpu),
+        *_median_and_mad(cpu),
         percentile(cpu, 95),
         percentile(cpu, 100),
-        *_centre(memory),
+        *_median_and_mad(memory),
         max(_known(day.columns.get("mem_max", memory)), default=NAN),
         sum(sum(values) / len(values) for values in rates) if all(rates) else NAN,
         *last,
     )
-    return _FORMAT.pack(*(min(value, _LARGEST) for value in summary))
+    return _FORMAT.pack(*(min(value, _MAX_VALUE) for value in summary))
 
 
 def unpack(packed: bytes) -> DaySummary:
@@ -64,7 +64,7 @@ def percentile(ordered: Sequence[float], percent: int) -> float:
     return ordered[max(0, math.ceil(len(ordered) * percent / 100) - 1)] if ordered else NAN
 
 
-def _centre(ordered: Sequence[float]) -> tuple[float, float]:
+def _median_and_mad(ordered: Sequence[float]) -> tuple[float, float]:
     median = percentile(ordered, 50)
     return median, percentile(sorted(abs(value - median) for value in ordered), 50)
 

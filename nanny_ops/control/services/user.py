@@ -19,7 +19,7 @@ from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.errors import Conflict, LoginFailed, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
 
-SHORTEST_PASSWORD = 10
+MIN_PASSWORD_LENGTH = 10
 ROLES = ("viewer", "operator", "admin")
 _hasher = PasswordHasher()
 #: Hash that is checked if an account does not exist, so that the response takes as long. It is random, so that no
@@ -33,8 +33,8 @@ _NOBODY = "$argon2id$v={}$m={},t={},p={}${}${}".format(
 
 def hash_password(password: str) -> str:
     """Hash with argon2id. Raises ValidationFailed for one that is too short."""
-    if len(password) < SHORTEST_PASSWORD:
-        raise ValidationFailed(f"The password is too short; use at least {SHORTEST_PASSWORD} characters.")
+    if len(password) < MIN_PASSWORD_LENGTH:
+        raise ValidationFailed(f"The password is too short; use at least {MIN_PASSWORD_LENGTH} characters.")
     return _hasher.hash(password)
 
 

@@ -56,15 +56,15 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
     if noun == "batch":
         batch = batches.visible(tx, person, key)
         found = events.of_batch(tx, key, position, PAGE)
-        orders = operations.some(tx, {event.order_id for event in found})
+        orders = operations.get_many(tx, {event.order_id for event in found})
         summary = _batch_summary(tx, key, now) if len(found) < PAGE else None
         return Page(batch.team_id, _may_read(person, batch.team_id, batch.created_by), found, orders, summary)
-    order = operations.some(tx, [key]).get(key)
+    order = operations.get_many(tx, [key]).get(key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
     # Released clients of a run's own stream expect no events about its status.
     found = events.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
-    summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_over(order, now) else None
+    summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
     return Page(order.team_id, _may_read(person, order.team_id, order.created_by), found, {key: order}, summary)
 
 
@@ -126,7 +126,7 @@ class Reader:
         """Open an output; that of the result, if one has arrived since the order was read."""
         file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(order), stream)
         if file is None and order.result is None:
-            known = await self._database.read(lambda tx: operations.some(tx, [order.id]))
+            known = await self._database.read(lambda tx: operations.get_many(tx, [order.id]))
             if order.id in known:
                 file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(known[order.id]), stream)
         return file
@@ -152,7 +152,7 @@ def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
     return None if store.holds_targets(tx, key, micros(now)) else summary
 
 
-def _is_over(order: Operation, now: datetime) -> bool:
+def _is_final(order: Operation, now: datetime) -> bool:
     """Return whether an order is final: it has ended, and no job is known to be running on its target."""
     return order.status in ENDED and (order.held_until or 0) <= micros(now)
 

@@ -80,7 +80,7 @@ def change(
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
     """Delete a window that no schedule uses. Raises Forbidden, NotFound, Conflict."""
     window = WINDOWS.get_to_change(tx, person, key)
-    if users := schedules.having(tx, window_id=window.id):
+    if users := schedules.filter_by(tx, window_id=window.id):
         raise Conflict(
             f"The schedule '{users[0].name}' uses the window '{window.name}'; remove it or give it another window."
         )
@@ -105,9 +105,9 @@ def preview(occurrences: Occurrences, now: datetime, count: int) -> WindowPrevie
     return WindowPreview(time_zone=occurrences.zone.key, occurrences=[occurrences.to_response(span) for span in spans])
 
 
-def page(tx: Tx, who: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[wire.Window], int]:
+def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[wire.Window], int]:
     """Return a page of windows by name, and the total."""
-    found, total = store.page(tx, who.teams, limit, offset, name)
+    found, total = store.page(tx, person.teams, limit, offset, name)
     return [to_response(tx, window, now) for window in found], total
 
 

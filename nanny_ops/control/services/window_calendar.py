@@ -22,9 +22,9 @@ from nanny_ops.protocol.text_file import decode_ical
 from nanny_ops.protocol.window import LARGEST_CALENDAR, LONGEST, CalendarSource, WindowRequest
 
 #: How far ahead events are expanded, and after which time that is repeated.
-AHEAD, EXPAND_AGAIN = timedelta(days=3 * 366), timedelta(days=30)
+HORIZON, EXPAND_INTERVAL = timedelta(days=3 * 366), timedelta(days=30)
 #: How often a URL is fetched, and how long its last copy counts while that fails.
-FETCH_AGAIN, STALE = timedelta(hours=1), timedelta(days=7)
+FETCH_INTERVAL, STALE = timedelta(hours=1), timedelta(days=7)
 #: Seconds that the reader may take on a busy machine; it limits its own CPU time.
 DEADLINE = 120
 _READERS = ThreadPoolExecutor(2, thread_name_prefix="calendar")
@@ -59,10 +59,10 @@ async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> No
 
 
 async def _refresh(old: Calendar, time_zone: str, now: datetime) -> Calendar:
-    later = micros(now + FETCH_AGAIN)
+    later = micros(now + FETCH_INTERVAL)
     try:
         new = replace(old, content=await _fetch(old.url) if old.url else old.content, read_at=micros(now), error="")
-        if new.content == old.content and old.known_until > micros(now + AHEAD - EXPAND_AGAIN):
+        if new.content == old.content and old.known_until > micros(now + HORIZON - EXPAND_INTERVAL):
             return replace(new, refresh_at=later)
         return await _expand(new, time_zone, now)
     except NannyError as error:
@@ -91,7 +91,7 @@ async def _fetch(url: str) -> str:
 
 
 async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar:
-    since, until = micros(now - timedelta(seconds=LONGEST)), micros(now + AHEAD)
+    since, until = micros(now - timedelta(seconds=LONGEST)), micros(now + HORIZON)
     request = json.dumps([calendar.content, calendar.summary, local_time.find_zone(time_zone).key, since, until])
     argv = [sys.executable, "-P", "-Wignore", "-m", "nanny_ops.control.services.ical_reader"]
     read = partial(run, argv, timeout=DEADLINE, stdin=request.encode())
@@ -105,7 +105,7 @@ async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar
         calendar,
         events=answer["events"],
         known_until=calendar.known_until if calendar.error else until,
-        refresh_at=micros(now + (FETCH_AGAIN if calendar.url else EXPAND_AGAIN)),
+        refresh_at=micros(now + (FETCH_INTERVAL if calendar.url else EXPAND_INTERVAL)),
     )
 
 

@@ -42,8 +42,8 @@ class Agent:
 
 #: Built once, with the columns in the order of the fields: reading a row by names takes twice as long.
 ALL = select(*(agents.c[column.name] for column in fields(Agent)))
-NAMED = ALL.where(agents.c.id == bindparam("agent"))
-SOME = ALL.where(agents.c.id.in_(bindparam("ids", expanding=True)))
+BY_AGENT_ID = ALL.where(agents.c.id == bindparam("agent"))
+BY_AGENT_IDS = ALL.where(agents.c.id.in_(bindparam("ids", expanding=True)))
 
 
 def add(tx: Tx, agent: Agent) -> None:
@@ -59,7 +59,7 @@ def get(tx: Tx, agent_id: str, teams: Collection[str]) -> Agent | None:
 
 def find(tx: Tx, agent_id: str) -> Agent | None:
     """Find an agent of any team; only for requests that this agent has authenticated."""
-    return _agent(tx.connection.execute(NAMED, {"agent": agent_id}).first())
+    return _agent(tx.connection.execute(BY_AGENT_ID, {"agent": agent_id}).first())
 
 
 def by_attempt(tx: Tx, attempt: str) -> Agent | None:
@@ -67,9 +67,9 @@ def by_attempt(tx: Tx, attempt: str) -> Agent | None:
     return _agent(tx.connection.execute(ALL.where(agents.c.attempt == attempt)).first())
 
 
-def some(tx: Tx, ids: Collection[str]) -> dict[str, Agent]:
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Agent]:
     """Return agents by id, of any team; only for the reporters of objects that were found by team."""
-    rows = tx.connection.execute(SOME, {"ids": list(ids)}).all()
+    rows = tx.connection.execute(BY_AGENT_IDS, {"ids": list(ids)}).all()
     return {row.id: Agent(*row) for row in rows}
 
 
@@ -77,21 +77,21 @@ def page(
     tx: Tx, teams: Collection[str], limit: int, offset: int, hostname: str = "", id_prefix: str = ""
 ) -> tuple[list[Agent], int]:
     """Return a page of the teams' agents by name, optionally by host name, and the total number."""
-    mine: ColumnElement[bool] = agents.c.team_id.in_(teams)
+    condition: ColumnElement[bool] = agents.c.team_id.in_(teams)
     if hostname:
-        mine &= agents.c.hostname == hostname
+        condition &= agents.c.hostname == hostname
     if id_prefix:
-        mine &= has_prefix(agents.c.id, "agent", id_prefix)
+        condition &= has_prefix(agents.c.id, "agent", id_prefix)
     rows = tx.connection.execute(
-        ALL.where(mine).order_by(agents.c.hostname, agents.c.id).limit(limit).offset(offset)
+        ALL.where(condition).order_by(agents.c.hostname, agents.c.id).limit(limit).offset(offset)
     ).all()
-    return [Agent(*row) for row in rows], total_of(tx, agents, mine, len(rows), limit, offset)
+    return [Agent(*row) for row in rows], total_of(tx, agents, condition, len(rows), limit, offset)
 
 
 def of_cluster(tx: Tx, cluster_pk: str, team_id: str) -> list[Agent]:
     """Return the agents of a team's cluster by name, including revoked ones."""
-    mine = (agents.c.cluster_pk == cluster_pk) & (agents.c.team_id == team_id)
-    rows = tx.connection.execute(ALL.where(mine).order_by(agents.c.hostname, agents.c.id))
+    condition = (agents.c.cluster_pk == cluster_pk) & (agents.c.team_id == team_id)
+    rows = tx.connection.execute(ALL.where(condition).order_by(agents.c.hostname, agents.c.id))
     return [Agent(*row) for row in rows]
 
 

@@ -11,7 +11,7 @@ from nanny_ops.control.store.proxmox_tables import usage_days
 from nanny_ops.control.store.tables import agents, metrics, operations, packages
 
 #: Values that a query names at most; beyond that the caller filters.
-NAMED_AT_ONCE = 500
+MAX_KEYS_PER_QUERY = 500
 #: The newest events of orders that are searched for results of tools.
 RECENT_EVENTS = 50_000
 
@@ -31,7 +31,7 @@ def package_rows(
     if pending:
         chosen &= packages.c.installed != packages.c.candidate
     for column, values in (("target", targets), ("name", names)):
-        if values is not None and len(values) <= NAMED_AT_ONCE:
+        if values is not None and len(values) <= MAX_KEYS_PER_QUERY:
             chosen &= packages.c[column].in_(values)
     return tx.connection.execute(select(*(packages.c[name] for name in columns)).where(chosen)).all()
 

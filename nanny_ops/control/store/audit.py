@@ -21,7 +21,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import audit, audit_head
 
 #: Previous hash of the first row.
-NOTHING = "0" * 64
+ZERO_HASH = "0" * 64
 #: Action of the row that the log itself writes when the head's signature is not valid.
 BROKEN = "audit.broken"
 #: Rows read at once.
@@ -133,10 +133,12 @@ def actions_after(tx: Tx, seq: int | None) -> tuple[int, set[str]]:
     return last, set(tx.connection.execute(done).scalars())
 
 
-def is_noted(tx: Tx, action: str, resource: str, actor: str, since: int) -> bool:
+def is_logged(tx: Tx, action: str, resource: str, actor: str, since: int) -> bool:
     """Check whether an action of an actor on an object was logged after an instant."""
-    mine = (audit.c.object == resource) & (audit.c.action == action) & (audit.c.actor == actor) & (audit.c.at > since)
-    return tx.connection.execute(select(audit.c.seq).where(mine).limit(1)).first() is not None
+    condition = (
+        (audit.c.object == resource) & (audit.c.action == action) & (audit.c.actor == actor) & (audit.c.at > since)
+    )
+    return tx.connection.execute(select(audit.c.seq).where(condition).limit(1)).first() is not None
 
 
 def verify(tx: Tx, behind: int = 0) -> Verdict:
@@ -180,26 +182,26 @@ def _head(tx: Tx) -> tuple[int, str, bool]:
         return found.seq, found.hash, True
     newest = tx.connection.execute(select(func.max(audit.c.seq))).scalar_one() or 0
     if found is None:
-        return newest, NOTHING, newest == 0
+        return newest, ZERO_HASH, newest == 0
     return max(found.seq, newest), found.hash, False
 
 
 def _add(
     tx: Tx, last: int, prev: str, at: int, action: str, resource: str, team_id: str, detail: dict[str, Any]
 ) -> tuple[int, str]:
-    who = tx.caller
+    caller = tx.caller
     texts = {
-        "kind": who.kind,
-        "actor": who.id,
-        "name": who.name,
-        "token_id": who.token_id,
+        "kind": caller.kind,
+        "actor": caller.id,
+        "name": caller.name,
+        "token_id": caller.token_id,
         "action": action,
         "object": resource,
         "team_id": team_id,
-        "peer": who.peer,
-        "request_id": who.request_id,
+        "peer": caller.peer,
+        "request_id": caller.request_id,
     }
-    kept = {name: _fitting(text)[: WIDTHS[name]] for name, text in texts.items()}
+    kept = {name: _sanitize(text)[: WIDTHS[name]] for name, text in texts.items()}
     row = Row(seq=last + 1, at=at, **kept, detail=json.dumps(detail, sort_keys=True), prev=prev, hash="")
     values = {**vars(row), "hash": digest(row)}
     tx.execute(INSERT, values)
@@ -220,15 +222,15 @@ def _compared(tx: Tx, walked: Verdict, last: int) -> Verdict:
 
 
 def _rows(tx: Tx, behind: int) -> Iterator[Row]:
-    everything = Filter(teams=None)
-    while found := after(tx, everything, behind):
+    unfiltered = Filter(teams=None)
+    while found := after(tx, unfiltered, behind):
         yield from found
         behind = found[-1].seq
 
 
 def _hash_of(tx: Tx, seq: int) -> str:
     if seq == 0:
-        return NOTHING
+        return ZERO_HASH
     return tx.connection.execute(select(audit.c.hash).where(audit.c.seq == seq)).scalar() or ""
 
 
@@ -236,7 +238,7 @@ def _sign(key: bytes, seq: int, hashed: str) -> str:
     return hmac.new(key, f"audit head|{seq}|{hashed}".encode(), hashlib.sha256).hexdigest()
 
 
-def _fitting(text: str) -> str:
+def _sanitize(text: str) -> str:
     # PostgreSQL rejects NUL characters, lone surrogates and texts longer than the column.
     if text.isascii() and "\0" not in text:
         return text

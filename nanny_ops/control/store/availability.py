@@ -106,7 +106,7 @@ def votes(tx: Tx, scope: str) -> dict[str, tuple[int, bool]]:
     return {name: (1 if own is None else own, bool(online) and unknown is None) for name, own, online, unknown in rows}
 
 
-def changing(tx: Tx, team_id: str, now: int) -> dict[tuple[str, str], str]:
+def targets_in_change(tx: Tx, team_id: str, now: int) -> dict[tuple[str, str], str]:
     """Return the targets that an order is changing, or may still be, each with the kind of the order."""
     return {
         (row.scope, f"host:{row.agent_id}" if row.target == "host" else row.target): row.kind
@@ -115,6 +115,6 @@ def changing(tx: Tx, team_id: str, now: int) -> dict[tuple[str, str], str]:
     }
 
 
-def unsettled(tx: Tx, team_id: str) -> list[Target]:
+def busy_in_rollouts(tx: Tx, team_id: str) -> list[Target]:
     """Return the targets of unfinished rollouts that have an open order, await their probes or have failed."""
     return list(starmap(Target, tx.connection.execute(_UNSETTLED, {"team": team_id}).all()))

@@ -37,7 +37,7 @@ def get(tx: Tx, agent_id: str) -> Breaker | None:
     return None if row is None else Breaker(**row._mapping)
 
 
-def some(tx: Tx, ids: Collection[str]) -> dict[str, Breaker]:
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Breaker]:
     """Return those of these agents that have failed, by agent."""
     found = tx.connection.execute(select(rows).where(rows.c.agent_id.in_(ids)))
     return {row.agent_id: Breaker(**row._mapping) for row in found}
@@ -63,8 +63,8 @@ def open_nodes(tx: Tx, teams: Collection[str]) -> set[tuple[str, str]]:
 
 def put(tx: Tx, row: Breaker, *, known: bool) -> None:
     """Store an agent's failure count."""
-    mine = rows.c.agent_id == row.agent_id
-    tx.connection.execute((update(rows).where(mine) if known else insert(rows)).values(**vars(row)))
+    condition = rows.c.agent_id == row.agent_id
+    tx.connection.execute((update(rows).where(condition) if known else insert(rows)).values(**vars(row)))
 
 
 def forget(tx: Tx, agent_id: str) -> None:

@@ -10,7 +10,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import agents, operations
 
 #: Maximum waiting orders that are considered; later ones wait for these in any case.
-ASKING = 500
+MAX_QUEUED = 500
 
 
 def scope_of(tx: Tx, agent_id: str) -> str:
@@ -23,19 +23,19 @@ def running(tx: Tx, scope: str, now: int) -> list[Operation]:
     return _of(tx, _within(scope).where(operations.c.held_until > now))
 
 
-def asking(tx: Tx, scope: str, now: int, asked_since: int) -> list[Operation]:
+def list_queued(tx: Tx, scope: str, now: int, queued_since: int) -> list[Operation]:
     """Return the patches that have asked to start since an instant and must wait, the oldest first."""
     waits = (
-        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > queued_since) & (operations.c.expires_at > now)
     )
     oldest = _within(scope).where(waits).order_by(operations.c.created_at, operations.c.id)
-    return _of(tx, oldest.limit(ASKING))
+    return _of(tx, oldest.limit(MAX_QUEUED))
 
 
 def _within(scope: str) -> "Select[Any]":
-    mine: ColumnElement[bool] = func.coalesce(agents.c.cluster_pk, agents.c.id) == scope
+    condition: ColumnElement[bool] = func.coalesce(agents.c.cluster_pk, agents.c.id) == scope
     joined = select(operations).join(agents, agents.c.id == operations.c.agent_id)
-    return joined.where(mine & (operations.c.kind == "patch"))
+    return joined.where(condition & (operations.c.kind == "patch"))
 
 
 def _of(tx: Tx, query: "Select[Any]") -> list[Operation]:

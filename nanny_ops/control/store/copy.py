@@ -12,7 +12,7 @@ from nanny_ops.errors import SettingsError
 #: Pages copied at once, 4 MiB: in between a signal can end the copy.
 PAGES = 1024
 #: Seconds to wait for a lock.
-PATIENCE = 30.0
+BUSY_TIMEOUT = 30.0
 
 
 def copy_sqlite(source: Path, target: Path) -> None:
@@ -23,15 +23,15 @@ def copy_sqlite(source: Path, target: Path) -> None:
     """
     try:
         with (
-            closing(sqlite3.connect(f"file:{source}?mode=rw", uri=True, timeout=PATIENCE)) as here,
-            closing(sqlite3.connect(target)) as there,
+            closing(sqlite3.connect(f"file:{source}?mode=rw", uri=True, timeout=BUSY_TIMEOUT)) as source_db,
+            closing(sqlite3.connect(target)) as target_db,
         ):
-            here.isolation_level = None
-            here.execute("BEGIN")
-            here.execute("SELECT count(*) FROM sqlite_schema").fetchone()  # only a read begins the snapshot
-            here.backup(there, pages=PAGES)
-            here.execute("COMMIT")
-            there.execute("PRAGMA journal_mode=DELETE")
+            source_db.isolation_level = None
+            source_db.execute("BEGIN")
+            source_db.execute("SELECT count(*) FROM sqlite_schema").fetchone()  # only a read begins the snapshot
+            source_db.backup(target_db, pages=PAGES)
+            source_db.execute("COMMIT")
+            target_db.execute("PRAGMA journal_mode=DELETE")
     except sqlite3.Error as error:
         raise SettingsError(f"{source} cannot be copied: {error}.") from error
 

@@ -45,12 +45,12 @@ GROUP = 512
 #: own notifications.
 CHANNEL, PROCESS = "nanny_ops_events", str(secrets.randbits(31))
 #: Seconds until a listener sees that the database was closed, and until one that lost its connection makes a new one.
-LISTEN_ROUND, LISTEN_AGAIN = 1.0, 2.0
+LISTEN_ROUND, LISTEN_RETRY = 1.0, 2.0
 #: Seconds that the start waits for the first attempt to listen.
 LISTEN_TIMEOUT = 30.0
 READERS = 4
 #: Old rows that one transaction drops: the writer serves others in between.
-DROPPED_AT_ONCE = 5000
+DELETE_BATCH = 5000
 #: PostgreSQL rejects NUL in text and numbers beyond a column's width; no row can match such a value.
 UNSTORABLE = "A value in the request is one that the database cannot hold."
 #: PostgreSQL's codes for a transaction that it rolled back in a conflict (deadlock, serialization), and the number of
@@ -58,7 +58,7 @@ UNSTORABLE = "A value in the request is one that the database cannot hold."
 CONFLICT_CODES, TRIES = frozenset({"40P01", "40001"}), 3
 CLOSED = "The control plane is shutting down."
 #: Savepoints for single writes of a commit; plain SQL, since an object for each costs more than the statement.
-_MARK, _KEEP, _BACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
+_SAVEPOINT, _RELEASE, _ROLLBACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
 
 
 @dataclass
@@ -145,7 +145,7 @@ class Database:
 
     async def write(self, run: Callable[[Tx], T], *, durable: bool = True) -> T:
         """Run a function in the writer and return after its commit; a power cut may undo what is not ``durable``."""
-        work = _Work(run, *_promise(), caller=CALLER.get(), seal=self.seal, durable=durable)
+        work = _Work(run, *_new_future(), caller=CALLER.get(), seal=self.seal, durable=durable)
         outcome: T = await self._put(work)
         return outcome
 
@@ -158,7 +158,7 @@ class Database:
 
     async def append_all(self, *rows: tuple[Executable, Mapping[str, Any]]) -> None:
         """Do the same with several statements, each with its row, and wait once."""
-        await self._put(_Work(None, *_promise(), rows=rows))
+        await self._put(_Work(None, *_new_future(), rows=rows))
 
     def write_now(self, run: Callable[[Tx], T]) -> T:
         """Run a function in a transaction of its own in the caller's thread: for commands, not for the server."""
@@ -188,7 +188,7 @@ class Database:
                 self._listen_attempted.set()
                 if not self._closed:
                     log.warning("no notifications from the database", reason=str(error))
-                    time.sleep(LISTEN_AGAIN)
+                    time.sleep(LISTEN_RETRY)
 
     def _listen(self) -> None:
         with self._engine.connect() as connection:
@@ -236,11 +236,11 @@ def sqlite_url(directory: Path) -> str:
 def oldest(instant: Column[int], before: int) -> ColumnElement[bool]:
     """Return a condition for the oldest rows before an instant; ties are included, so that it always makes progress."""
     first = select(instant).where(instant < before).order_by(instant)
-    last = first.offset(DROPPED_AT_ONCE - 1).limit(1).scalar_subquery()
+    last = first.offset(DELETE_BATCH - 1).limit(1).scalar_subquery()
     return instant <= func.coalesce(last, before - 1)
 
 
-def _promise() -> tuple[asyncio.AbstractEventLoop, asyncio.Future[Any]]:
+def _new_future() -> tuple[asyncio.AbstractEventLoop, asyncio.Future[Any]]:
     loop = asyncio.get_running_loop()
     return loop, loop.create_future()
 
@@ -262,7 +262,7 @@ def _run(connection: Connection, group: list[_Work]) -> bool:
     shared: dict[str, Any] = {}
     for work in group:
         if work.run is not None:
-            run_work = _alone if len(group) == 1 else _in_savepoint
+            run_work = _write_alone if len(group) == 1 else _in_savepoint
             logged |= run_work(connection, work, work.run, shared)
         for statement, row in work.rows:
             rows.setdefault(id(statement), (statement, []))[1].append(row)
@@ -271,7 +271,7 @@ def _run(connection: Connection, group: list[_Work]) -> bool:
     return logged
 
 
-def _alone(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared: dict[str, Any]) -> bool:
+def _write_alone(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared: dict[str, Any]) -> bool:
     """Run a write that has a commit to itself; an error rolls back the whole transaction, so it needs no savepoint."""
     tx = Tx(connection, caller=work.caller, seal=work.seal, shared=shared)
     work.outcome = work.error = None
@@ -282,17 +282,17 @@ def _alone(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared
 def _in_savepoint(connection: Connection, work: _Work, run: Callable[[Tx], Any], shared: dict[str, Any]) -> bool:
     tx = Tx(connection, caller=work.caller, seal=work.seal, shared=shared)
     work.outcome = work.error = None  # discard the result of an earlier attempt that was rolled back
-    connection.exec_driver_sql(_MARK)
+    connection.exec_driver_sql(_SAVEPOINT)
     try:
         work.outcome = run(tx)
     except DBAPIError:
         raise  # the whole group is tried again one by one
     except Exception as error:  # noqa: BLE001  passed to the caller, who awaits it
         work.error = _translate(error)
-        connection.exec_driver_sql(_BACK)
+        connection.exec_driver_sql(_ROLLBACK)
         shared.clear()
         return False
-    connection.exec_driver_sql(_KEEP)
+    connection.exec_driver_sql(_RELEASE)
     return tx.logged
 
 

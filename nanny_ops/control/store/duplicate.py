@@ -22,15 +22,15 @@ class Duplicate:
 
 def put(tx: Tx, duplicate: Duplicate) -> None:
     """Store a duplicate identity, replacing an earlier one."""
-    mine = duplicates.c.agent_id == duplicate.agent_id
-    if not tx.connection.execute(update(duplicates).where(mine).values(**vars(duplicate))).rowcount:
+    condition = duplicates.c.agent_id == duplicate.agent_id
+    if not tx.connection.execute(update(duplicates).where(condition).values(**vars(duplicate))).rowcount:
         tx.connection.execute(insert(duplicates).values(**vars(duplicate)))
 
 
-def some(tx: Tx, agents: Collection[str], now: int) -> dict[str, Duplicate]:
+def get_many(tx: Tx, agents: Collection[str], now: int) -> dict[str, Duplicate]:
     """Return the current duplicates among these agents, by agent; only for agents that were found by team."""
-    lasting = duplicates.c.until.is_(None) | (duplicates.c.until > now)
-    rows = tx.connection.execute(select(duplicates).where(duplicates.c.agent_id.in_(agents) & lasting))
+    is_current = duplicates.c.until.is_(None) | (duplicates.c.until > now)
+    rows = tx.connection.execute(select(duplicates).where(duplicates.c.agent_id.in_(agents) & is_current))
     return {row.agent_id: Duplicate(**row._mapping) for row in rows}
 
 

@@ -87,8 +87,8 @@ def change_family(tx: Tx, family_id: str, **values: Any) -> None:
 
 def revoke_families(tx: Tx, agent_id: str, now: int) -> None:
     """Revoke all families of an agent."""
-    open_ones = (refresh_families.c.agent_id == agent_id) & refresh_families.c.revoked_at.is_(None)
-    tx.connection.execute(update(refresh_families).where(open_ones).values(revoked_at=now))
+    is_active = (refresh_families.c.agent_id == agent_id) & refresh_families.c.revoked_at.is_(None)
+    tx.connection.execute(update(refresh_families).where(is_active).values(revoked_at=now))
 
 
 def _code(row: Row[Any] | None) -> DeviceCode | None:

@@ -37,8 +37,8 @@ def _query(*, of_mode: bool, of_agent: bool) -> Select[Any]:
         chosen &= operations.c.request["mode"].as_string() == bindparam("mode")
     age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.finished_at.desc())
     # A result may be delivered long after the end; the agent's own measure, in milliseconds, is then the shorter one.
-    took = (operations.c.finished_at - operations.c.started_at).label("took")
+    duration = (operations.c.finished_at - operations.c.started_at).label("took")
     own = operations.c.result["duration"].as_float().label("own")
-    columns = select(scope.label("scope"), target.label("target"), took, own, age.label("age"))
+    columns = select(scope.label("scope"), target.label("target"), duration, own, age.label("age"))
     past = columns.join_from(operations, agents).where(chosen).subquery()
     return select(past).where(past.c.age <= bindparam("last"))

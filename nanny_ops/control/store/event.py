@@ -23,7 +23,7 @@ ADD, ADD_FOR_ORDER = insert(events), insert(order_events)
 COLUMNS = [events.c[name] for name in ("seq", "team_id", "topic", "subject", "kind", "payload", "at")]
 LAST = select(func.max(events.c.seq))
 AFTER = select(*COLUMNS).where(events.c.seq > bindparam("seq")).order_by(events.c.seq).limit(bindparam("most"))
-AFTER_OF = AFTER.where(events.c.subject == bindparam("subject"))
+AFTER_FOR_SUBJECT = AFTER.where(events.c.subject == bindparam("subject"))
 BOUNDS = select(select(func.min(events.c.seq)).scalar_subquery(), LAST.scalar_subquery())
 CHANGED = (
     select(order_events.c.seq, order_events.c.order_id)
@@ -127,8 +127,10 @@ def emit_rest_of_outputs(tx: Tx, order: Order, at: int) -> None:
 
 def _last_output(tx: Tx, order: Order, stream: str) -> tuple[int, int, int | None]:
     """Return position, offset and size of the last event about an output."""
-    mine = (order_events.c.order_id == order.id) & (order_events.c.type == stream)
-    newest = select(order_events.c.seq, order_events.c.data).where(mine).order_by(order_events.c.seq.desc()).limit(1)
+    condition = (order_events.c.order_id == order.id) & (order_events.c.type == stream)
+    newest = (
+        select(order_events.c.seq, order_events.c.data).where(condition).order_by(order_events.c.seq.desc()).limit(1)
+    )
     row = tx.connection.execute(newest).first()
     return (row.seq, row.data["offset"], row.data["size"]) if row else (0, 0, 0)
 
@@ -150,7 +152,7 @@ def after(
     tx: Tx, seq: int, limit: int, subject: str | None = None, subjects: Collection[str] | None = None
 ) -> list[Event]:
     """Return events after ``seq`` in order, of one subject, of several or of all."""
-    query = AFTER if subject is None else AFTER_OF
+    query = AFTER if subject is None else AFTER_FOR_SUBJECT
     if subjects is not None:
         query = query.where(events.c.subject.in_(subjects))
     return [Event(*row) for row in tx.connection.execute(query, {"seq": seq, "most": limit, "subject": subject})]
@@ -164,8 +166,8 @@ def of_order(tx: Tx, order_id: str, seq: int, limit: int, *, type_: str = "") ->
 
 def of_batch(tx: Tx, batch_id: str, seq: int, limit: int) -> list[OrderEvent]:
     """Return events of all orders of a batch after ``seq`` in order."""
-    mine = select(operations.c.id).where(operations.c.batch_id == batch_id)
-    return _of_orders(tx, order_events.c.order_id.in_(mine), seq, limit)
+    condition = select(operations.c.id).where(operations.c.batch_id == batch_id)
+    return _of_orders(tx, order_events.c.order_id.in_(condition), seq, limit)
 
 
 def _of_orders(tx: Tx, chosen: ColumnElement[bool], seq: int, limit: int) -> list[OrderEvent]:
@@ -176,8 +178,8 @@ def _of_orders(tx: Tx, chosen: ColumnElement[bool], seq: int, limit: int) -> lis
 
 def count_of_order(tx: Tx, order_id: str, seq: int, type_: str) -> int:
     """Return how many events of a type an order has after ``seq``."""
-    mine = (order_events.c.order_id == order_id) & (order_events.c.seq > seq) & (order_events.c.type == type_)
-    return tx.connection.execute(select(func.count()).select_from(order_events).where(mine)).scalar_one()
+    condition = (order_events.c.order_id == order_id) & (order_events.c.seq > seq) & (order_events.c.type == type_)
+    return tx.connection.execute(select(func.count()).select_from(order_events).where(condition)).scalar_one()
 
 
 def changed_orders(tx: Tx, seq: int, limit: int) -> list[tuple[int, str, str | None]]:

@@ -19,7 +19,7 @@ from nanny_ops.protocol.generation import PROGRESS
 from nanny_ops.protocol.operation import OPEN, Status
 
 KINDS = ("generation", "synthetic")
-_KEPT = operations.c.kind.in_(KINDS) & operations.c.outputs_dropped_at.is_(None)
+_HAS_OUTPUTS = operations.c.kind.in_(KINDS) & operations.c.outputs_dropped_at.is_(None)
 _PROGRESS = (
     select(*order_events.c["seq", "team_id", "data", "at"])
     .where(order_events.c.seq > bindparam("after"), order_events.c.seq <= bindparam("upto"))
@@ -30,7 +30,7 @@ _PROGRESS = (
 
 def kept(tx: Tx, teams: Collection[str], owner: str, limit: int, offset: int) -> tuple[list[Operation], int]:
     """Return a page of a person's jobs whose files are kept, newest first, and their number."""
-    chosen = _KEPT & operations.c.team_id.in_(teams) & (operations.c.created_by == owner)
+    chosen = _HAS_OUTPUTS & operations.c.team_id.in_(teams) & (operations.c.created_by == owner)
     chosen &= operations.c.status == Status.COMPLETED
     query = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
     found = [Operation(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
@@ -40,7 +40,7 @@ def kept(tx: Tx, teams: Collection[str], owner: str, limit: int, offset: int) ->
 def usage(tx: Tx, team_id: str) -> tuple[int, int]:
     """Return the number of a team's open jobs, and the records that it keeps or has ordered."""
     records = func.coalesce(func.sum(operations.c.request["records"].as_integer()), 0)
-    query = select(func.count().filter(operations.c.status.in_(OPEN)), records).where(_KEPT)
+    query = select(func.count().filter(operations.c.status.in_(OPEN)), records).where(_HAS_OUTPUTS)
     query = query.where(operations.c.team_id == team_id, operations.c.status.in_([*OPEN, Status.COMPLETED]))
     jobs, total = tx.connection.execute(query).one()
     return jobs, int(total)

@@ -76,10 +76,10 @@ def reporter(tx: Tx, agent_id: str) -> Reporter | None:
     return None if row is None else Reporter(**row._mapping)
 
 
-def reporters_on(tx: Tx, key: str, node: str, besides: str) -> list[Reporter]:
+def reporters_on(tx: Tx, key: str, node: str, except_agent: str) -> list[Reporter]:
     """Return the last reports of other agents on a node of a scope."""
-    mine = (reporters.c.scope == key) & (reporters.c.node == node) & (reporters.c.agent_id != besides)
-    return [Reporter(**row._mapping) for row in tx.connection.execute(select(reporters).where(mine))]
+    condition = (reporters.c.scope == key) & (reporters.c.node == node) & (reporters.c.agent_id != except_agent)
+    return [Reporter(**row._mapping) for row in tx.connection.execute(select(reporters).where(condition))]
 
 
 def forget_reporter(tx: Tx, agent_id: str) -> None:
@@ -98,11 +98,11 @@ def reporters_by_agent(tx: Tx, ids: Collection[str]) -> dict[str, Reporter]:
     return {row.agent_id: Reporter(**row._mapping) for row in rows}
 
 
-def living_nodes(tx: Tx, key: str, now: int, besides: str) -> set[str]:
-    """Return the nodes of a scope whose own agents are active, except the agent ``besides``."""
-    mine = (reporters.c.scope == key) & (reporters.c.until >= now) & (reporters.c.agent_id != besides)
+def active_nodes(tx: Tx, key: str, now: int, except_agent: str) -> set[str]:
+    """Return the nodes of a scope whose own agents are active, except the agent ``except_agent``."""
+    condition = (reporters.c.scope == key) & (reporters.c.until >= now) & (reporters.c.agent_id != except_agent)
     joined = select(reporters.c.node).join(agents, agents.c.id == reporters.c.agent_id)
-    return set(tx.connection.execute(joined.where(mine & (agents.c.status != "revoked"))).scalars())
+    return set(tx.connection.execute(joined.where(condition & (agents.c.status != "revoked"))).scalars())
 
 
 def nodes_of(tx: Tx, key: str) -> dict[str, Node]:
@@ -112,8 +112,8 @@ def nodes_of(tx: Tx, key: str) -> dict[str, Node]:
 
 def node_names(tx: Tx, key: str) -> set[str]:
     """Return the names of the nodes of a scope that have not left it."""
-    mine = (nodes.c.scope == key) & nodes.c.gone_at.is_(None)
-    return set(tx.connection.execute(select(nodes.c.name).where(mine)).scalars())
+    condition = (nodes.c.scope == key) & nodes.c.gone_at.is_(None)
+    return set(tx.connection.execute(select(nodes.c.name).where(condition)).scalars())
 
 
 def guests_of(tx: Tx, key: str, *, node: str | None, vmids: Collection[int]) -> dict[int, Row[Any]]:
@@ -122,12 +122,12 @@ def guests_of(tx: Tx, key: str, *, node: str | None, vmids: Collection[int]) -> 
     Parsing a body costs more than reading the rest; use :func:`bodies_of` for them.
     """
     light = select(*(column for column in guests.c if column.name != "body"))
-    mine = guests.c.scope == key
+    condition = guests.c.scope == key
     if node is None:
-        return {row.vmid: row for row in tx.connection.execute(light.where(mine))}
-    found = {row.vmid: row for row in tx.connection.execute(light.where(mine & (guests.c.node == node)))}
-    for some in chunks(sorted(set(vmids) - found.keys())):
-        rows = tx.connection.execute(light.where(mine & guests.c.vmid.in_(some)))
+        return {row.vmid: row for row in tx.connection.execute(light.where(condition))}
+    found = {row.vmid: row for row in tx.connection.execute(light.where(condition & (guests.c.node == node)))}
+    for chunk in chunks(sorted(set(vmids) - found.keys())):
+        rows = tx.connection.execute(light.where(condition & guests.c.vmid.in_(chunk)))
         found.update({row.vmid: row for row in rows})
     return found
 
@@ -135,8 +135,8 @@ def guests_of(tx: Tx, key: str, *, node: str | None, vmids: Collection[int]) -> 
 def bodies_of(tx: Tx, key: str, vmids: Collection[int]) -> dict[int, dict[str, Any]]:
     """Return the last reported bodies of these guests."""
     found: dict[int, dict[str, Any]] = {}
-    for some in chunks(sorted(vmids)):
-        chosen = (guests.c.scope == key) & guests.c.vmid.in_(some)
+    for chunk in chunks(sorted(vmids)):
+        chosen = (guests.c.scope == key) & guests.c.vmid.in_(chunk)
         rows = tx.connection.execute(select(guests.c.vmid, guests.c.body).where(chosen))
         found.update({row.vmid: row.body for row in rows})
     return found
@@ -155,8 +155,8 @@ def change_guests(tx: Tx, rows: Sequence[Guest]) -> None:
 
 def mark_guests(tx: Tx, ids: Collection[str], **values: Any) -> None:
     """Set the same values for many guests."""
-    for some in chunks(sorted(ids)):
-        tx.connection.execute(update(guests).where(guests.c.id.in_(some)).values(**values))
+    for chunk in chunks(sorted(ids)):
+        tx.connection.execute(update(guests).where(guests.c.id.in_(chunk)).values(**values))
 
 
 def put_nodes(tx: Tx, fresh: Sequence[Node], changed: Sequence[Node]) -> None:
@@ -200,15 +200,15 @@ def forget_abandoned(tx: Tx, before: int) -> int:
     member = select(agents.c.id).where((agents.c.cluster_pk == clusters.c.id) & (agents.c.status != "revoked"))
     left = select(clusters.c.id).where((clusters.c.updated_at < before) & ~member.exists())
     reported = select(nodes.c.scope).where(nodes.c.scope == agents.c.id)
-    alone = select(agents.c.id).where(
+    standalone = select(agents.c.id).where(
         (agents.c.status == "revoked") & (agents.c.revoked_at < before) & reported.exists()
     )
-    found = [*tx.connection.execute(left).scalars(), *tx.connection.execute(alone).scalars()]
-    for some in chunks(found):
+    found = [*tx.connection.execute(left).scalars(), *tx.connection.execute(standalone).scalars()]
+    for chunk in chunks(found):
         for table in (guests, nodes, storages, tasks, facts, snapshots, upkeep, scopes, reporters):
-            tx.connection.execute(delete(table).where(table.c.scope.in_(some)))
-        tx.connection.execute(update(agents).where(agents.c.cluster_pk.in_(some)).values(cluster_pk=None))
-        tx.connection.execute(delete(clusters).where(clusters.c.id.in_(some)))
+            tx.connection.execute(delete(table).where(table.c.scope.in_(chunk)))
+        tx.connection.execute(update(agents).where(agents.c.cluster_pk.in_(chunk)).values(cluster_pk=None))
+        tx.connection.execute(delete(clusters).where(clusters.c.id.in_(chunk)))
     return len(found)
 
 
@@ -217,8 +217,8 @@ def chunks(values: Sequence[Any]) -> Iterator[Sequence[Any]]:
     return (values[start : start + CHUNK] for start in range(0, len(values), CHUNK))
 
 
-def _put(tx: Tx, table: Table, mine: Any, values: dict[str, Any], *, known: bool) -> None:
-    tx.connection.execute(update(table).where(mine).values(**values) if known else insert(table).values(**values))
+def _put(tx: Tx, table: Table, condition: Any, values: dict[str, Any], *, known: bool) -> None:
+    tx.connection.execute(update(table).where(condition).values(**values) if known else insert(table).values(**values))
 
 
 def _change_many(tx: Tx, table: Table, rows: Sequence[dict[str, Any]]) -> None:

@@ -34,16 +34,16 @@ def on_target(tx: Tx, scope: str, target: str, now: int) -> Operation | None:
     return None if row is None else Operation(**row._mapping)
 
 
-def waiting(tx: Tx, scope: str, target: str, now: int, asked_since: int) -> list[Operation]:
+def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> list[Operation]:
     """Return the orders that have asked for a target since an instant and wait for it, the oldest first."""
     waits = (
-        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > asked_since) & (operations.c.expires_at > now)
+        operations.c.status.in_(NOT_STARTED) & (operations.c.asked_at > queued_since) & (operations.c.expires_at > now)
     )
     oldest = _joined().where(same_target(scope, target) & waits).order_by(operations.c.created_at, operations.c.id)
     return [Operation(**row._mapping) for row in tx.connection.execute(oldest.limit(WAITING))]
 
 
-def lapsed(tx: Tx, now: int, limit: int) -> list[Operation]:
+def list_expired(tx: Tx, now: int, limit: int) -> list[Operation]:
     """Return running operations whose lease has lapsed and that are not marked yet."""
     chosen = (operations.c.status == Status.RUNNING) & (operations.c.lease_until <= now)
     chosen &= operations.c.silent_at.is_(None)

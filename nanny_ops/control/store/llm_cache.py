@@ -71,7 +71,7 @@ def count(tx: Tx, entry: Entry, *, hit: bool) -> None:
         tx.connection.execute(insert(counts), {**owner, "hits": 0, "misses": 0, name: 1})
 
 
-def counted(tx: Tx, teams: Collection[str]) -> dict[str, tuple[int, int]]:
+def get_counts(tx: Tx, teams: Collection[str]) -> dict[str, tuple[int, int]]:
     """Return hits and misses by configuration."""
     query = select(counts.c.config, func.sum(counts.c.hits), func.sum(counts.c.misses)).group_by(counts.c.config)
     rows = tx.connection.execute(query.where(counts.c.team_id.in_(teams)))

@@ -27,7 +27,7 @@ def packed(body: bytes) -> bytes:
 
 
 @cache
-def adding(*, on_sqlite: bool) -> Executable:
+def insert_statement(*, on_sqlite: bool) -> Executable:
     """Return the statement that inserts a row, unless the agent already has one for the same time."""
     return upsert(metrics, "sqlite" if on_sqlite else "postgresql").on_conflict_do_nothing()
 

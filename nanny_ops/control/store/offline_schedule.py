@@ -33,7 +33,7 @@ def put(tx: Tx, orders: Sequence[OfflineOrder]) -> None:
     tx.execute(insert(rows), *map(vars, orders))
 
 
-def having(tx: Tx, **values: Any) -> list[OfflineOrder]:
+def filter_by(tx: Tx, **values: Any) -> list[OfflineOrder]:
     """Return the orders with these values of columns."""
     query = select(rows).filter_by(**values).order_by(rows.c.place)
     return [OfflineOrder(**row._mapping) for row in tx.connection.execute(query)]

@@ -83,7 +83,7 @@ def find(tx: Tx, operation_id: str) -> Operation | None:
     return _operation(tx.connection.execute(select(operations).where(operations.c.id == operation_id)).first())
 
 
-def some(tx: Tx, ids: Collection[str]) -> dict[str, Operation]:
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Operation]:
     """Return these operations, of anybody, by id."""
     rows = tx.connection.execute(select(operations).where(operations.c.id.in_(ids))) if ids else ()
     return {row.id: Operation(**row._mapping) for row in rows}
@@ -150,11 +150,13 @@ def overdue(tx: Tx, now: int, limit: int) -> list[Operation]:
 
 def change(tx: Tx, operation_id: str, **values: Any) -> None:
     """Change fields of an operation."""
-    tx.execute(_changing(tuple(values)), {"the_id": operation_id, **{f"new_{key}": values[key] for key in values}})
+    tx.execute(
+        _update_statement(tuple(values)), {"the_id": operation_id, **{f"new_{key}": values[key] for key in values}}
+    )
 
 
 @cache
-def _changing(names: tuple[str, ...]) -> Executable:
+def _update_statement(names: tuple[str, ...]) -> Executable:
     """Return the statement that changes these fields, built once for all orders."""
     statement = update(operations).where(operations.c.id == bindparam("the_id"))
     return statement.values({name: bindparam(f"new_{name}") for name in names})

@@ -175,7 +175,7 @@ class Outputs:
         files = {stream: self.find(operation_id, receipt, stream) for stream in STREAMS}
         return {stream: 0 if file is None else file.stat().st_size for stream, file in files.items()}
 
-    def settled(self, operation_id: str, stream: Stream) -> int:
+    def stable_size(self, operation_id: str, stream: Stream) -> int:
         """Return how many bytes of a growing output are final.
 
         That is up to the end of a line, or as far as no later chunk can turn them into part of a secret.

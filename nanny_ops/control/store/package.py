@@ -39,55 +39,59 @@ def remember(tx: Tx, rows: Collection[Package]) -> None:
 
 def settle(tx: Tx, agent_id: str, target: str, still_pending: Collection[str], operation_id: str, seen_at: int) -> None:
     """Mark all packages of a target except ``still_pending`` as up to date; delete those that were only planned."""
-    mine = (packages.c.agent_id == agent_id) & (packages.c.target == target)
-    pending = select(packages.c.name, packages.c.installed).where(mine & (packages.c.installed != packages.c.candidate))
+    condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
+    pending = select(packages.c.name, packages.c.installed).where(
+        condition & (packages.c.installed != packages.c.candidate)
+    )
     known = {row.name: row.installed for row in tx.connection.execute(pending) if row.name not in still_pending}
     drop(tx, agent_id, target, [name for name, installed in known.items() if not installed])
     done = [name for name, installed in known.items() if installed]
-    for some in _chunks(sorted(done)):
+    for chunk in _chunks(sorted(done)):
         values: dict[str, Any] = {
             "candidate": packages.c.installed,
             "security": None,
             "operation_id": operation_id,
             "seen_at": seen_at,
         }
-        tx.connection.execute(update(packages).where(mine & packages.c.name.in_(some)).values(values))
+        tx.connection.execute(update(packages).where(condition & packages.c.name.in_(chunk)).values(values))
 
 
 def drop(tx: Tx, agent_id: str, target: str, names: Collection[str]) -> None:
     """Delete packages of a target."""
-    mine = (packages.c.agent_id == agent_id) & (packages.c.target == target)
-    for some in _chunks(sorted(names)):
-        tx.connection.execute(delete(packages).where(mine & packages.c.name.in_(some)))
+    condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
+    for chunk in _chunks(sorted(names)):
+        tx.connection.execute(delete(packages).where(condition & packages.c.name.in_(chunk)))
 
 
 def adopt(tx: Tx, agent_id: str, target: str) -> None:
     """Copy the packages of a guest that has moved to an agent's node from other agents of its cluster."""
     cluster_pk = select(agents.c.cluster_pk).where(agents.c.id == agent_id).scalar_subquery()
     others = select(agents.c.id).where((agents.c.cluster_pk == cluster_pk) & (agents.c.id != agent_id))
-    theirs = packages.c.agent_id.in_(others) & (packages.c.target == target)
-    rows = tx.connection.execute(select(packages).where(theirs).order_by(packages.c.seen_at)).all()
+    other = packages.c.agent_id.in_(others) & (packages.c.target == target)
+    rows = tx.connection.execute(select(packages).where(other).order_by(packages.c.seen_at)).all()
     if not rows:
         return
-    mine = (packages.c.agent_id == agent_id) & (packages.c.target == target)
-    known = set(tx.connection.execute(select(packages.c.name).where(mine)).scalars())
+    condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
+    known = set(tx.connection.execute(select(packages.c.name).where(condition)).scalars())
     latest = {row.name: {**row._mapping, "agent_id": agent_id} for row in rows if row.name not in known}
-    tx.connection.execute(delete(packages).where(theirs))
+    tx.connection.execute(delete(packages).where(other))
     if latest:
         tx.connection.execute(insert(packages), list(latest.values()))
 
 
 def inherit(tx: Tx, old: str, new: str) -> None:
     """Move all packages of one agent to another, except those that the other has itself."""
-    there = packages.alias()
-    same = (there.c.agent_id == new) & (there.c.target == packages.c.target) & (there.c.name == packages.c.name)
-    theirs = packages.c.agent_id == old
-    known = select(there.c.name).where(same).exists()
-    tx.connection.execute(update(packages).where(theirs & ~known).values(agent_id=new))
-    tx.connection.execute(delete(packages).where(theirs))
+    existing = packages.alias()
+    same = (
+        (existing.c.agent_id == new) & (existing.c.target == packages.c.target) & (existing.c.name == packages.c.name)
+    )
+    other = packages.c.agent_id == old
+    known = select(existing.c.name).where(same).exists()
+    tx.connection.execute(update(packages).where(other & ~known).values(agent_id=new))
+    tx.connection.execute(delete(packages).where(other))
 
 
-class Sighting(NamedTuple):
+class PackageOnTarget(NamedTuple):
     """One package on one target with the names of the machine: of the agent's host, and of the guest if it is one."""
 
     name: str
@@ -107,7 +111,7 @@ class Sighting(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wanted:
+class PackageFilter:
     """Filter for packages; None matches everything."""
 
     name: str
@@ -117,7 +121,7 @@ class Wanted:
     pending: bool | None = None
 
 
-def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
+def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[PackageOnTarget]:
     """Return the hosts and guests with a package, without hosts of revoked agents and destroyed guests.
 
     An existing guest is included even if only a revoked agent reported it, since it may still have the package.
@@ -139,7 +143,7 @@ def sightings(tx: Tx, teams: Collection[str], wanted: Wanted) -> list[Sighting]:
         guests.c.vmid,
     )
     rows = tx.connection.execute(query.where(chosen).order_by(agents.c.hostname, packages.c.target, agents.c.id))
-    return list(map(Sighting._make, rows.all()))
+    return list(map(PackageOnTarget._make, rows.all()))
 
 
 class Demand(NamedTuple):
@@ -151,8 +155,8 @@ class Demand(NamedTuple):
     hosts: int
 
 
-def demand(tx: Tx, teams: Collection[str]) -> list[Demand]:
-    """Return the packages that are pending among :func:`sightings`: security updates first, then the most wanted."""
+def count_pending(tx: Tx, teams: Collection[str]) -> list[Demand]:
+    """Return the packages that are pending among :func:`list_targets`: security updates first, then the most wanted."""
     rating = func.max(case((packages.c.security.is_(True), 2), (packages.c.security.is_(None), 1), else_=0))
     hosts = func.count(case((packages.c.target == "host", 1)))
     query = _on_machines(packages.c.name, rating, func.count(), hosts).group_by(packages.c.name)
@@ -174,9 +178,9 @@ def _on_machines(*columns: Any) -> Select[Any]:
     )
     is_guest = (guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id)) & (guests.c.vmid == vmid)
     is_guest &= packages.c.target.startswith(guests.c.kind)
-    there = (agents.c.status != "revoked") | guests.c.id.is_not(None)
+    existing = (agents.c.status != "revoked") | guests.c.id.is_not(None)
     joined = packages.join(agents, agents.c.id == packages.c.agent_id).outerjoin(guests, is_guest)
-    return select(*columns).select_from(joined).where(there & guests.c.gone_at.is_(None))
+    return select(*columns).select_from(joined).where(existing & guests.c.gone_at.is_(None))
 
 
 def _chunks(names: list[str]) -> list[list[str]]:

@@ -13,7 +13,7 @@ from nanny_ops.control.store.transaction import has_prefix
 
 
 @dataclass(frozen=True)
-class Held:
+class HeldPackage:
     """One package that is held back; ``object`` is a tag, an agent or a guest, depending on ``scope``."""
 
     id: str
@@ -29,7 +29,7 @@ class Held:
 
 
 @dataclass(frozen=True)
-class Tagged:
+class TaggedGuest:
     """The data of a guest that exceptions need: our id, and its tags as Proxmox VE writes them."""
 
     id: str
@@ -44,30 +44,30 @@ def lock(tx: Tx, team_id: str, *, shared: bool = False) -> None:
         tx.connection.execute(statement, {"key": f"exceptions {team_id}"})
 
 
-def tagged(tx: Tx, scopes: Collection[str], vmids: Collection[int]) -> dict[tuple[str, int | None], Tagged]:
+def tagged(tx: Tx, scopes: Collection[str], vmids: Collection[int]) -> dict[tuple[str, int | None], TaggedGuest]:
     """Return guests by scope and number: at least those with the numbers."""
     columns = (guests.c.id, guests.c.tags, guests.c.scope, guests.c.vmid)
-    found: dict[tuple[str, int | None], Tagged] = {}
-    for some in chunks(sorted(vmids)):
-        rows = tx.connection.execute(select(*columns).where(guests.c.scope.in_(scopes) & guests.c.vmid.in_(some)))
-        found.update({(row.scope, row.vmid): Tagged(row.id, row.tags) for row in rows})
+    found: dict[tuple[str, int | None], TaggedGuest] = {}
+    for chunk in chunks(sorted(vmids)):
+        rows = tx.connection.execute(select(*columns).where(guests.c.scope.in_(scopes) & guests.c.vmid.in_(chunk)))
+        found.update({(row.scope, row.vmid): TaggedGuest(row.id, row.tags) for row in rows})
     return found
 
 
-def add(tx: Tx, row: Held) -> None:
+def add(tx: Tx, row: HeldPackage) -> None:
     """Write a new exception."""
     tx.connection.execute(insert(rows).values(**vars(row)))
 
 
-def get(tx: Tx, key: str, teams: Collection[str]) -> Held | None:
+def get(tx: Tx, key: str, teams: Collection[str]) -> HeldPackage | None:
     """Find an exception of these teams."""
     row = tx.connection.execute(select(rows).where((rows.c.id == key) & rows.c.team_id.in_(teams))).first()
-    return None if row is None else Held(**row._mapping)
+    return None if row is None else HeldPackage(**row._mapping)
 
 
 def page(
     tx: Tx, teams: Collection[str], limit: int, offset: int, active_at: int | None, id_prefix: str = ""
-) -> tuple[list[Held], int]:
+) -> tuple[list[HeldPackage], int]:
     """Return a page, newest first, and the total number; ``active_at`` selects those in effect at a time."""
     chosen: ColumnElement[bool] = rows.c.team_id.in_(teams)
     if active_at is not None:
@@ -75,19 +75,19 @@ def page(
     if id_prefix:
         chosen &= has_prefix(rows.c.id, "exception", id_prefix)
     newest = select(rows).where(chosen).order_by(rows.c.created_at.desc(), rows.c.id).limit(limit).offset(offset)
-    found = [Held(**row._mapping) for row in tx.connection.execute(newest)]
+    found = [HeldPackage(**row._mapping) for row in tx.connection.execute(newest)]
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def active(tx: Tx, team_id: str, now: int) -> list[Held]:
+def active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
     """Return all exceptions in effect in a team, oldest first."""
     return tx.found(("exceptions", team_id, now), lambda: _read_active(tx, team_id, now))
 
 
-def _read_active(tx: Tx, team_id: str, now: int) -> list[Held]:
+def _read_active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
     chosen = (rows.c.team_id == team_id) & _active(now)
     found = tx.connection.execute(select(rows).where(chosen).order_by(rows.c.created_at, rows.c.id))
-    return [Held(**row._mapping) for row in found]
+    return [HeldPackage(**row._mapping) for row in found]
 
 
 def remove(tx: Tx, key: str, now: int) -> None:
@@ -97,8 +97,8 @@ def remove(tx: Tx, key: str, now: int) -> None:
 
 def inherit(tx: Tx, old: str, new: str) -> None:
     """Copy the exceptions for one agent's host to another's."""
-    mine = (rows.c.scope == "host") & (rows.c.object == old)
-    tx.connection.execute(update(rows).where(mine).values(object=new))
+    condition = (rows.c.scope == "host") & (rows.c.object == old)
+    tx.connection.execute(update(rows).where(condition).values(object=new))
 
 
 def _active(now: int) -> ColumnElement[bool]:

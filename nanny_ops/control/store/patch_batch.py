@@ -60,15 +60,15 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, id_prefix: str
 
 def orders(tx: Tx, batch_id: str) -> list[Operation]:
     """Return a batch's orders, oldest first."""
-    mine = select(operations).where(operations.c.batch_id == batch_id)
-    rows = tx.connection.execute(mine.order_by(operations.c.created_at, operations.c.id))
+    query = select(operations).where(operations.c.batch_id == batch_id)
+    rows = tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))
     return [Operation(**row._mapping) for row in rows]
 
 
 def open_orders(tx: Tx, batch_id: str, limit: int) -> list[Operation]:
     """Return and lock a batch's open orders, oldest first."""
-    mine = select(operations).where((operations.c.batch_id == batch_id) & operations.c.status.in_(OPEN))
-    oldest = mine.order_by(operations.c.created_at, operations.c.id).limit(limit)
+    query = select(operations).where((operations.c.batch_id == batch_id) & operations.c.status.in_(OPEN))
+    oldest = query.order_by(operations.c.created_at, operations.c.id).limit(limit)
     return [Operation(**row._mapping) for row in tx.connection.execute(tx.held(oldest))]
 
 

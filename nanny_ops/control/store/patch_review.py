@@ -40,7 +40,7 @@ def changes(tx: Tx, batch_id: str) -> list[SharedChange]:
     return sorted(map(SharedChange._make, rows), key=lambda row: (row.action != "remove", not row.security, row[:3]))
 
 
-def left(tx: Tx, order_ids: Collection[str]) -> dict[str, list[dict[str, Any]]]:
+def skipped_packages(tx: Tx, order_ids: Collection[str]) -> dict[str, list[dict[str, Any]]]:
     """Return the packages that each of these orders has skipped."""
     query = select(patch_reports.c.operation_id, patch_reports.c.body["left"])
     rows = tx.connection.execute(query.where(patch_reports.c.operation_id.in_(order_ids)))

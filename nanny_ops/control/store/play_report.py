@@ -6,12 +6,12 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, Row, delete, func, insert, select, text
 
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx
+from nanny_ops.control.store.database import DELETE_BATCH, Tx
 from nanny_ops.control.store.play_report_tables import play_reports as rows
 from nanny_ops.control.store.transaction import has_prefix
 
 #: Columns for lists: all but the body.
-SHOWN = [column for column in rows.c if column.name != "body"]
+SUMMARY_COLUMNS = [column for column in rows.c if column.name != "body"]
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,9 @@ def by_request_key(tx: Tx, key: str, since: int) -> Report | None:
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 1))"), {"key": key})
     chosen = (rows.c.request_key == key) & (rows.c.created_at >= since)
-    return _report(tx.connection.execute(select(*SHOWN).where(chosen).order_by(rows.c.created_at.desc())).first())
+    return _report(
+        tx.connection.execute(select(*SUMMARY_COLUMNS).where(chosen).order_by(rows.c.created_at.desc())).first()
+    )
 
 
 def get(tx: Tx, key: str, teams: Collection[str]) -> Report | None:
@@ -65,22 +67,24 @@ def page(
         chosen &= rows.c[name] == value
     if id_prefix:
         chosen &= has_prefix(rows.c.id, "play", id_prefix)
-    newest = select(*SHOWN).where(chosen).order_by(rows.c.created_at.desc(), rows.c.id).limit(limit).offset(offset)
+    newest = (
+        select(*SUMMARY_COLUMNS).where(chosen).order_by(rows.c.created_at.desc(), rows.c.id).limit(limit).offset(offset)
+    )
     found = [Report(**row._mapping) for row in tx.connection.execute(newest)]
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
 def forget(tx: Tx, before: int) -> int:
     """Delete reports received before a time, a bounded number at once; return their number."""
-    old = select(rows.c.id).where(rows.c.created_at < before).order_by(rows.c.created_at).limit(DROPPED_AT_ONCE)
+    old = select(rows.c.id).where(rows.c.created_at < before).order_by(rows.c.created_at).limit(DELETE_BATCH)
     return tx.connection.execute(delete(rows).where(rows.c.id.in_(old))).rowcount
 
 
-def forget_beyond(tx: Tx, most: int) -> int:
-    """Delete the oldest reports of teams with more than ``most``, a bounded number at once; return their number."""
+def forget_beyond(tx: Tx, limit: int) -> int:
+    """Delete the oldest reports of teams with more than ``limit``, a bounded number at once; return their number."""
     place = func.row_number().over(partition_by=rows.c.team_id, order_by=(rows.c.created_at.desc(), rows.c.id))
     ranked = select(rows.c.id, place.label("place")).subquery()
-    old = select(ranked.c.id).where(ranked.c.place > most).limit(DROPPED_AT_ONCE)
+    old = select(ranked.c.id).where(ranked.c.place > limit).limit(DELETE_BATCH)
     return tx.connection.execute(delete(rows).where(rows.c.id.in_(old))).rowcount
 
 

@@ -54,12 +54,12 @@ def successful(tx: Tx, team_id: str, playbook: str, since: int) -> list[Operatio
     return [Operation(**row._mapping) for row in tx.connection.execute(newest)]
 
 
-def old(tx: Tx, home: str, before: int, most: int) -> list[str]:
-    """Return the ended runs of a home that are older than an instant, or not among the ``most`` newest."""
+def old(tx: Tx, home: str, before: int, limit: int) -> list[str]:
+    """Return the ended runs of a home that are older than an instant, or not among the ``limit`` newest."""
     ended = RUNS & (operations.c.claim == home) & operations.c.status.not_in(OPEN)
     query = select(operations.c.id, operations.c.finished_at).where(ended)
     found = tx.connection.execute(query.order_by(operations.c.finished_at.desc(), operations.c.id))
-    return [row.id for place, row in enumerate(found) if place >= most or (row.finished_at or 0) < before]
+    return [row.id for place, row in enumerate(found) if place >= limit or (row.finished_at or 0) < before]
 
 
 def unknown(tx: Tx, ids: Collection[str]) -> list[str]:

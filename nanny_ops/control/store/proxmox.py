@@ -134,8 +134,8 @@ def join(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
 
 def known_cluster(tx: Tx, team_id: str, cluster_id: str, cluster_name: str) -> Cluster | None:
     """Find a team's cluster by the id and name that agents report."""
-    mine = (clusters.c.team_id == team_id) & (clusters.c.cluster_name == cluster_name)
-    found = [Cluster(**row._mapping) for row in tx.connection.execute(select(clusters).where(mine))]
+    condition = (clusters.c.team_id == team_id) & (clusters.c.cluster_name == cluster_name)
+    found = [Cluster(**row._mapping) for row in tx.connection.execute(select(clusters).where(condition))]
     exact = (row for row in found if row.cluster_id == cluster_id)
     return next(exact, None) or next((row for row in found if cluster_id in row.other_ids), None)
 
@@ -166,11 +166,11 @@ def put(tx: Tx, resource: Cluster | Node | Guest, *, known: bool) -> None:
     if known:
         tx.connection.execute(_replacing(table), {f"new_{name}": value for name, value in vars(resource).items()})
     else:
-        tx.connection.execute(_adding(table), vars(resource))
+        tx.connection.execute(_insert_into(table), vars(resource))
 
 
 @cache
-def _adding(table: Table) -> Insert:
+def _insert_into(table: Table) -> Insert:
     return insert(table)
 
 
@@ -181,21 +181,22 @@ def _replacing(table: Table) -> Update:
     return changed.values({column.name: bindparam(f"new_{column.name}") for column in table.c if column.name != "id"})
 
 
-def strays(tx: Tx, scope: str, vmids: Collection[int]) -> tuple[list[str], list[str]]:
+def diff_guest_list(tx: Tx, scope: str, vmids: Collection[int]) -> tuple[list[str], list[str]]:
     """Return the guests of a scope that a complete list says are gone, and those it says are back, by our id."""
-    mine = guests.c.scope == scope
-    rows = tx.connection.execute(select(guests.c.id, guests.c.vmid, guests.c.gone_at).where(mine)).all()
+    condition = guests.c.scope == scope
+    rows = tx.connection.execute(select(guests.c.id, guests.c.vmid, guests.c.gone_at).where(condition)).all()
     listed = set(vmids)
     lost = [row.id for row in rows if row.gone_at is None and row.vmid not in listed]
-    back = [row.id for row in rows if row.gone_at is not None and row.vmid in listed]
-    return lost, back
+    returned = [row.id for row in rows if row.gone_at is not None and row.vmid in listed]
+    return lost, returned
 
 
-def standalone_nodes(tx: Tx, team_id: str, name: str, besides: str) -> list[Node]:
+def standalone_nodes(tx: Tx, team_id: str, name: str, except_agent: str) -> list[Node]:
     """Return the nodes of this name that other agents outside clusters report, latest first."""
-    alone = (nodes.c.team_id == team_id) & nodes.c.cluster_pk.is_(None)
-    named = (nodes.c.name == name) & (nodes.c.scope != besides)
-    rows = tx.connection.execute(select(nodes).where(alone & named).order_by(nodes.c.updated_at.desc(), nodes.c.id))
+    standalone = (nodes.c.team_id == team_id) & nodes.c.cluster_pk.is_(None)
+    named = (nodes.c.name == name) & (nodes.c.scope != except_agent)
+    query = select(nodes).where(standalone & named).order_by(nodes.c.updated_at.desc(), nodes.c.id)
+    rows = tx.connection.execute(query)
     return [Node(**row._mapping) for row in rows]
 
 
@@ -210,14 +211,14 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     If both have an object, the newer report is kept in the older row, so that the object keeps its id.
     """
     for table, key in KEYS:
-        there = {row[key]: row for row in _rows(tx, table, new)}
+        existing = {row[key]: row for row in _rows(tx, table, new)}
         for row in _rows(tx, table, old):
-            twin = there.get(row[key])
-            if twin is None:
+            counterpart = existing.get(row[key])
+            if counterpart is None:
                 _change(tx, table, row["id"], scope=new, cluster_pk=cluster_pk)
                 continue
-            first, second = sorted((row, twin), key=lambda row: (row["created_at"], row["id"]))
-            newest = max((row, twin), key=lambda row: row["updated_at"])
+            first, second = sorted((row, counterpart), key=lambda row: (row["created_at"], row["id"]))
+            newest = max((row, counterpart), key=lambda row: row["updated_at"])
             tx.connection.execute(delete(table).where(table.c.id == second["id"]))
             kept = {"id": first["id"], "created_at": first["created_at"], "scope": new, "cluster_pk": cluster_pk}
             _change(tx, table, first["id"], **{**newest, **kept})
@@ -225,19 +226,19 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
 
 def cluster(tx: Tx, cluster_pk: str, teams: Collection[str]) -> Cluster | None:
     """Find a cluster of these teams by our id."""
-    row = _one(tx, clusters, cluster_pk, teams)
+    row = _get_row(tx, clusters, cluster_pk, teams)
     return None if row is None else Cluster(**row._mapping)
 
 
 def node(tx: Tx, node_pk: str, teams: Collection[str]) -> Node | None:
     """Find a node of these teams by our id."""
-    row = _one(tx, nodes, node_pk, teams)
+    row = _get_row(tx, nodes, node_pk, teams)
     return None if row is None else Node(**row._mapping)
 
 
 def guest(tx: Tx, guest_pk: str, teams: Collection[str]) -> Guest | None:
     """Find a guest of these teams by our id."""
-    row = _one(tx, guests, guest_pk, teams)
+    row = _get_row(tx, guests, guest_pk, teams)
     return None if row is None else Guest(**row._mapping)
 
 
@@ -310,7 +311,7 @@ class GuestFilter:
 
 def guest_page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: GuestFilter) -> tuple[list[Guest], int]:
     """Return a page of guests by number, and how many there are."""
-    rows, total = _page(tx, guests, _chosen(teams, wanted), [guests.c.vmid, guests.c.id], limit, offset)
+    rows, total = _page(tx, guests, _filtered(teams, wanted), [guests.c.vmid, guests.c.id], limit, offset)
     return list(starmap(Guest, rows)), total
 
 
@@ -327,7 +328,7 @@ def names(tx: Tx, teams: Collection[str], noun: str) -> dict[str, str]:
     return {row.id: row.name for row in rows}
 
 
-def _chosen(teams: Collection[str], wanted: GuestFilter) -> Condition:
+def _filtered(teams: Collection[str], wanted: GuestFilter) -> Condition:
     chosen: Condition = guests.c.team_id.in_(teams) & (guests.c.vmid.in_(wanted.vmids) if wanted.vmids else true())
     for name in ("node", "kind", "vmid", "pool", "lock", "template"):
         if (value := getattr(wanted, name)) not in ("", None):
@@ -370,8 +371,8 @@ def _has_fact(
     covers = or_(*(whole.c.section.like(f"{word}.%") | (whole.c.section == word) for word in first)) & (
         whole.c.section != foreign
     )
-    mine = (whole.c.scope == table.c.scope) & (whole.c.agent_id == table.c.reported_by) & (whole.c.object == "")
-    general = select(whole.c.agent_id).where(mine & (whole.c.state == state) & covers & ~exception).exists()
+    matching = (whole.c.scope == table.c.scope) & (whole.c.agent_id == table.c.reported_by) & (whole.c.object == "")
+    general = select(whole.c.agent_id).where(matching & (whole.c.state == state) & covers & ~exception).exists()
     return select(own.c.agent_id).where(condition & (own.c.state == state)).exists() | general
 
 
@@ -387,7 +388,7 @@ def _page(
     return list(rows), total_of(tx, table, chosen, len(rows), limit, offset)
 
 
-def _one(tx: Tx, table: Table, key: str, teams: Collection[str]) -> Row[Any] | None:
+def _get_row(tx: Tx, table: Table, key: str, teams: Collection[str]) -> Row[Any] | None:
     return tx.connection.execute(select(table).where((table.c.id == key) & table.c.team_id.in_(teams))).first()
 
 

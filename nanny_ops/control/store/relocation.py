@@ -9,7 +9,7 @@ from nanny_ops.control.store.proxmox_tables import guests, reporters
 from nanny_ops.control.store.tables import agents, operations
 
 
-def strayed(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Operation, str, str | None]]:
+def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Operation, str, str | None]]:
     """Return such orders, oldest first, with the guest's node (empty if the guest is gone) and the agent there, if any.
 
     With ``operation_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
@@ -32,12 +32,12 @@ def strayed(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Operation,
     for row in tx.connection.execute(tx.held(found, pass_over=True, of=operations)):
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")
-        there = None if gone is not None else _agent_on(tx, place, node)
-        strays.append((Operation(**values), "" if gone is not None else node, there))
+        located = None if gone is not None else _agent_on(tx, place, node)
+        strays.append((Operation(**values), "" if gone is not None else node, located))
     return strays
 
 
 def _agent_on(tx: Tx, scope: str, node: str) -> str | None:
-    mine = (reporters.c.scope == scope) & (reporters.c.node == node) & (agents.c.status != "revoked")
-    joined = select(reporters.c.agent_id).join(agents, agents.c.id == reporters.c.agent_id).where(mine)
+    condition = (reporters.c.scope == scope) & (reporters.c.node == node) & (agents.c.status != "revoked")
+    joined = select(reporters.c.agent_id).join(agents, agents.c.id == reporters.c.agent_id).where(condition)
     return tx.connection.execute(joined.order_by(reporters.c.heard_at.desc()).limit(1)).scalar()

@@ -26,7 +26,7 @@ def is_unreported(table: Table, now: int | ColumnElement[int]) -> ColumnElement[
     """
     reporting, last, place = agents.alias(), reporters.alias(), scopes.alias()
     key = table.c.id if table is clusters else table.c.scope
-    heard = or_(reporting.c.last_seen.is_(None), reporting.c.last_seen >= now - OFFLINE_AFTER * SECOND)
+    responsive = or_(reporting.c.last_seen.is_(None), reporting.c.last_seen >= now - OFFLINE_AFTER * SECOND)
     is_here = func.coalesce(reporting.c.cluster_pk, reporting.c.id) == key
     speaks = (place.c.speaker == reporting.c.id) & (place.c.speaker_until >= last.c.heard_at)
     by_right = or_(last.c.agent_id.is_(None), place.c.speaker.is_(None), speaks)
@@ -39,14 +39,14 @@ def is_unreported(table: Table, now: int | ColumnElement[int]) -> ColumnElement[
                 place, place.c.scope == func.coalesce(reporting.c.cluster_pk, reporting.c.id)
             )
         )
-        .where((reporting.c.id == table.c.reported_by) & (reporting.c.status != "revoked") & heard & is_here)
-        .where(by_right & (~_left_view(last) if table is storages else true()))
+        .where((reporting.c.id == table.c.reported_by) & (reporting.c.status != "revoked") & responsive & is_here)
+        .where(by_right & (~_is_storage_unlisted(last) if table is storages else true()))
         .correlate(table)
     )
     return ~found.exists()
 
 
-def _left_view(last: FromClause) -> ColumnElement[bool]:
+def _is_storage_unlisted(last: FromClause) -> ColumnElement[bool]:
     """Return the condition under which a storage is missing from a report whose agent says that it cannot see all."""
     blind = facts.c.section.in_(("rights", "resources", "storages")) & (facts.c.object == "")
     blind &= (facts.c.agent_id == last.c.agent_id) & facts.c.state.in_(("forbidden", "failed", "stale"))
@@ -58,10 +58,10 @@ def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> se
 
     Guests with the same node and reporter share the answer, so it is queried once for all of them.
     """
-    alike: dict[tuple[str, ...], list[str]] = {}
+    groups: dict[tuple[str, ...], list[str]] = {}
     for resource in resources:
-        alike.setdefault(_reporting_key(noun, resource), []).append(resource.id)
-    first = {ids[0]: ids for ids in alike.values()}
+        groups.setdefault(_reporting_key(noun, resource), []).append(resource.id)
+    first = {ids[0]: ids for ids in groups.values()}
     found: set[str] = set()
     requested = sorted(first)
     for start in range(0, len(requested), CHUNK):

@@ -16,9 +16,9 @@ from nanny_ops.control.store.thread_tables import runs
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are deleted with their operation; a reference from any other table keeps the operation.
-OWN = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
+OWNED_TABLES = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
 #: Names of columns that refer to an operation without a foreign key.
-NAMING = frozenset({"operation_id", "removed_by"})
+REFERENCE_COLUMNS = frozenset({"operation_id", "removed_by"})
 
 
 def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
@@ -46,12 +46,12 @@ def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
     have retention settings of their own.
     """
     other = operations.alias("other")
-    young = or_(other.c.finished_at.is_(None), other.c.finished_at >= before, other.c.status.not_in(ENDED))
+    is_recent = or_(other.c.finished_at.is_(None), other.c.finished_at >= before, other.c.status.not_in(ENDED))
     # Not "in ENDED": SQLite would use the index of statuses, which finds every order that ever ended.
     chosen = operations.c.status.not_in(OPEN) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
     chosen &= or_(operations.c.held_until.is_(None), operations.c.held_until < now)
-    chosen &= ~exists().where((other.c.batch_id == operations.c.batch_id) & young)
+    chosen &= ~exists().where((other.c.batch_id == operations.c.batch_id) & is_recent)
     for column in _references():
         # Packages are many and looked up by their index; the other tables are short, and read once.
         looked_up = ~exists().where(column == operations.c.id)
@@ -62,7 +62,7 @@ def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
 
 def drop(tx: Tx, ids: Collection[str]) -> None:
     """Delete operations with the rows that belong to them."""
-    for table in OWN:
+    for table in OWNED_TABLES:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
     event.forget_orders(tx, ids)
     tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
@@ -80,7 +80,7 @@ def drop_batches(tx: Tx, before: int, limit: int) -> int:
 def _references() -> Iterator[Column[Any]]:
     """Yield the columns of other tables that refer to an operation, with or without a foreign key."""
     for table in metadata.tables.values():
-        if table not in OWN and table is not operations:
+        if table not in OWNED_TABLES and table is not operations:
             for column in table.columns:
-                if column.name in NAMING or column.references(operations.c.id):
+                if column.name in REFERENCE_COLUMNS or column.references(operations.c.id):
                     yield column

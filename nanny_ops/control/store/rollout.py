@@ -82,15 +82,17 @@ class Target:
 ROLLOUTS = select(*(rollouts.c[column.name] for column in fields(Progress)))
 TARGETS = select(*(rollout_targets.c[column.name] for column in fields(Target)))
 IS_OPEN = rollouts.c.state.not_in(FINAL_STATES)
-_THIS = rollouts.c.operation_id == bindparam("rollout")
-_ITS = rollout_targets.c.operation_id == bindparam("rollout")
-_GET, _SAVE = ROLLOUTS.where(_THIS), update(rollouts).where(_THIS)
-_SAVE_TARGET = update(rollout_targets).where(_ITS, rollout_targets.c.position == bindparam("number"))
+_IS_ROLLOUT = rollouts.c.operation_id == bindparam("rollout")
+_IN_ROLLOUT = rollout_targets.c.operation_id == bindparam("rollout")
+_GET, _SAVE = ROLLOUTS.where(_IS_ROLLOUT), update(rollouts).where(_IS_ROLLOUT)
+_SAVE_TARGET = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.position == bindparam("number"))
 _IN_STATE = TARGETS.where(
-    _ITS, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
+    _IN_ROLLOUT, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
 ).order_by(rollout_targets.c.position)
-_COUNTS = select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_ITS).group_by("state", "ring")
-_CHANGING = ("node", "state", "step", "outcome", "reason", "orders", "waiting_since")
+_COUNTS = (
+    select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_IN_ROLLOUT).group_by("state", "ring")
+)
+_MUTABLE_COLUMNS = ("node", "state", "step", "outcome", "reason", "orders", "waiting_since")
 
 
 def add(tx: Tx, progress: Progress) -> None:
@@ -137,21 +139,23 @@ def put_plan(
 ) -> None:
     """Replace a rollout's targets, each given with its plan, and the list of those that were left out."""
     tx.connection.execute(_SAVE, {"rollout": rollout_id, "skipped": skipped})
-    tx.connection.execute(delete(rollout_targets).where(_ITS), {"rollout": rollout_id})
+    tx.connection.execute(delete(rollout_targets).where(_IN_ROLLOUT), {"rollout": rollout_id})
     rows = [{**vars(target), "operation_id": rollout_id, "plan": plan} for target, plan in planned]
     tx.connection.execute(insert(rollout_targets), rows)
 
 
 def get_plan(tx: Tx, rollout_id: str) -> tuple[list[tuple[Target, dict[str, Any]]], list[dict[str, Any]]]:
     """Return what :func:`put_plan` wrote, with the current state of the targets."""
-    query = TARGETS.add_columns(rollout_targets.c.plan).where(_ITS).order_by(rollout_targets.c.position)
+    query = TARGETS.add_columns(rollout_targets.c.plan).where(_IN_ROLLOUT).order_by(rollout_targets.c.position)
     planned = [(Target(*row[:-1]), row.plan) for row in tx.connection.execute(query, {"rollout": rollout_id})]
-    return planned, tx.connection.execute(select(rollouts.c.skipped).where(_THIS), {"rollout": rollout_id}).scalar_one()
+    return planned, tx.connection.execute(
+        select(rollouts.c.skipped).where(_IS_ROLLOUT), {"rollout": rollout_id}
+    ).scalar_one()
 
 
 def plan_of(tx: Tx, target: Target) -> dict[str, Any]:
     """Return the plan of one target."""
-    query = select(rollout_targets.c.plan).where(_ITS, rollout_targets.c.position == target.position)
+    query = select(rollout_targets.c.plan).where(_IN_ROLLOUT, rollout_targets.c.position == target.position)
     plan: dict[str, Any] = tx.connection.execute(query, {"rollout": target.operation_id}).scalar_one()
     return plan
 
@@ -164,13 +168,13 @@ def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
 
 def save_target(tx: Tx, target: Target) -> None:
     """Write the state of a target."""
-    values = {name: getattr(target, name) for name in _CHANGING}
+    values = {name: getattr(target, name) for name in _MUTABLE_COLUMNS}
     tx.connection.execute(_SAVE_TARGET, {**values, "rollout": target.operation_id, "number": target.position})
 
 
 def change_pending(tx: Tx, rollout_id: str, last_ring: int, **values: Any) -> None:
     """Change all pending targets up to a ring."""
-    pending = update(rollout_targets).where(_ITS, rollout_targets.c.state == "pending")
+    pending = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.state == "pending")
     tx.connection.execute(pending.where(rollout_targets.c.ring <= last_ring).values(values), {"rollout": rollout_id})
 
 

@@ -16,13 +16,13 @@ INDEFINITELY = 2**62
 #: Microseconds by which the clocks of control planes may differ before it counts as a jump back.
 SKEW = 60_000_000
 #: Schedules that one query returns as due.
-AT_ONCE = 100
+BATCH_SIZE = 100
 _BY_ID = select(rows).where(rows.c.id == bindparam("key"))
 _CHANGE = update(rows).where(rows.c.id == bindparam("key"))
 _DUE = union_all(
     select(rows.c.id).where(rows.c.due_at <= bindparam("now")),
     select(rows.c.id).where(rows.c.checked_at > bindparam("future")),
-).limit(AT_ONCE)
+).limit(BATCH_SIZE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -105,7 +105,7 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, name: str = ""
     return found, total_of(tx, rows, chosen, len(found), limit, offset)
 
 
-def having(tx: Tx, **values: Any) -> list[Schedule]:
+def filter_by(tx: Tx, **values: Any) -> list[Schedule]:
     """Return all schedules with these values of columns, by name."""
     query = select(rows).filter_by(**values).order_by(rows.c.name)
     return [Schedule(**row._mapping) for row in tx.connection.execute(query)]

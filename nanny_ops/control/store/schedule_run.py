@@ -5,7 +5,7 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, bindparam, delete, insert, select, update
 
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx, oldest
+from nanny_ops.control.store.database import DELETE_BATCH, Tx, oldest
 from nanny_ops.control.store.schedule_tables import offline_orders
 from nanny_ops.control.store.schedule_tables import schedule_runs as rows
 from nanny_ops.control.store.transaction import total_of
@@ -87,7 +87,7 @@ def remove_future(tx: Tx, schedule_id: str, now: int) -> None:
 
 def forget(tx: Tx, before: int) -> int:
     """Delete some old runs and offline orders; return how many."""
-    old = select(rows.c.id).where((rows.c.end_at < before) & ~rows.c.is_open).limit(DROPPED_AT_ONCE)
+    old = select(rows.c.id).where((rows.c.end_at < before) & ~rows.c.is_open).limit(DELETE_BATCH)
     runs = tx.connection.execute(delete(rows).where(rows.c.id.in_(old)))
     orders = tx.connection.execute(delete(offline_orders).where(oldest(offline_orders.c.occurrence, before)))
     return runs.rowcount + orders.rowcount

@@ -72,7 +72,7 @@ def current(database: Database) -> str:
         return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() or ""
 
 
-def knows(revision: str) -> bool:
+def is_known_revision(revision: str) -> bool:
     """Return whether this release can migrate a database of that revision."""
     from alembic.script import ScriptDirectory
 

@@ -43,10 +43,10 @@ class GuestSummary(NamedTuple):
 
 def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
     """Return which agent runs on each node, by scope and the node's name; the most recently seen one."""
-    mine = reporters.c.team_id.in_(teams)
+    condition = reporters.c.team_id.in_(teams)
     columns = (reporters.c.scope, reporters.c.node, reporters.c.agent_id)
     joined = select(*columns).join(agents, agents.c.id == reporters.c.agent_id).where(agents.c.status != "revoked")
-    rows = tx.connection.execute(joined.where(mine).order_by(reporters.c.heard_at))
+    rows = tx.connection.execute(joined.where(condition).order_by(reporters.c.heard_at))
     return {(row.scope, row.node): row.agent_id for row in rows}
 
 
@@ -84,9 +84,9 @@ def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
 
     A target is known if a patch order has scanned it, unless its agent was revoked since.
     """
-    looked = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
+    scanned = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
     trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")
-    found = {(row.scope, row.target): NONE for row in tx.connection.execute(looked.where(trusted))}
+    found = {(row.scope, row.target): NONE for row in tx.connection.execute(scanned.where(trusted))}
     return found | packages.pending(tx, teams)
 
 

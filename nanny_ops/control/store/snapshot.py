@@ -6,7 +6,7 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, Row, delete, func, insert, or_, select, update
 
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx
+from nanny_ops.control.store.database import DELETE_BATCH, Tx
 from nanny_ops.control.store.inventory import chunks
 from nanny_ops.control.store.proxmox_tables import clusters, facts, guests, snapshots
 from nanny_ops.control.store.tables import operations
@@ -14,9 +14,9 @@ from nanny_ops.control.store.transaction import has_prefix
 from nanny_ops.protocol.operation import OPEN
 
 #: States in which a snapshot or backup may still exist.
-LIVING = ("made", "kept", "rolled_back", "foreign")
+EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
 #: Those of them for snapshots and backups made by our orders.
-OURS = ("made", "kept", "rolled_back")
+MANAGED_STATES = ("made", "kept", "rolled_back")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,7 +45,7 @@ class Snapshot:
 
 
 @dataclass(frozen=True)
-class Maker:
+class CreatingPatch:
     """The patch that a snapshot names as its maker."""
 
     id: str
@@ -70,27 +70,29 @@ class Filter:
 
 def named(tx: Tx, scope: str, vmid: int, kind: str, name: str) -> Snapshot | None:
     """Find a snapshot or backup by its name in Proxmox VE."""
-    mine = (snapshots.c.scope == scope) & (snapshots.c.vmid == vmid)
-    return _one(tx, mine & (snapshots.c.kind == kind) & (snapshots.c.name == name))
+    condition = (snapshots.c.scope == scope) & (snapshots.c.vmid == vmid)
+    return _to_snapshot(tx, condition & (snapshots.c.kind == kind) & (snapshots.c.name == name))
 
 
 def find(tx: Tx, key: str, teams: Collection[str]) -> Snapshot | None:
     """Find a snapshot or backup of these teams by our id."""
-    return _one(tx, (snapshots.c.id == key) & snapshots.c.team_id.in_(teams))
+    return _to_snapshot(tx, (snapshots.c.id == key) & snapshots.c.team_id.in_(teams))
 
 
 def put(tx: Tx, row: Snapshot, *, known: bool) -> None:
     """Insert a row, or update the row with its id."""
     values = vars(row)
-    mine = snapshots.c.id == row.id
-    tx.connection.execute(update(snapshots).where(mine).values(**values) if known else insert(snapshots).values(values))
+    condition = snapshots.c.id == row.id
+    tx.connection.execute(
+        update(snapshots).where(condition).values(**values) if known else insert(snapshots).values(values)
+    )
 
 
 def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:
     """Return all snapshots and backups of some guests of a scope, oldest first."""
     found: list[Snapshot] = []
-    for some in chunks(sorted(vmids)):
-        chosen = (snapshots.c.scope == scope) & snapshots.c.vmid.in_(some)
+    for chunk in chunks(sorted(vmids)):
+        chosen = (snapshots.c.scope == scope) & snapshots.c.vmid.in_(chunk)
         oldest = select(snapshots).where(chosen).order_by(snapshots.c.created_at, snapshots.c.id)
         found += [Snapshot(**row._mapping) for row in tx.connection.execute(oldest)]
     return found
@@ -98,7 +100,7 @@ def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:
 
 def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int) -> tuple[list[Snapshot], int]:
     """Return a page, newest first, and the total number."""
-    chosen = _chosen(teams, wanted)
+    chosen = _filtered(teams, wanted)
     newest = func.coalesce(snapshots.c.made_at, snapshots.c.created_at).desc()
     rows = tx.connection.execute(
         select(snapshots).where(chosen).order_by(newest, snapshots.c.id).limit(limit).offset(offset)
@@ -109,7 +111,7 @@ def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int
 
 def expired(tx: Tx, now: int, limit: int) -> list[Snapshot]:
     """Return expired snapshots and backups made by our orders, oldest first."""
-    due = snapshots.c.state.in_(OURS) & (snapshots.c.kind == "snapshot") & (snapshots.c.expires_at <= now)
+    due = snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.kind == "snapshot") & (snapshots.c.expires_at <= now)
     rows = tx.connection.execute(select(snapshots).where(due).order_by(snapshots.c.expires_at).limit(limit))
     return [Snapshot(**row._mapping) for row in rows]
 
@@ -118,8 +120,8 @@ def guests_of(tx: Tx, rows: Collection[Snapshot]) -> dict[tuple[str, int], Row[A
     """Return the guests of some rows, with their bodies, by scope and number."""
     found: dict[tuple[str, int], Row[Any]] = {}
     for scope in {row.scope for row in rows}:
-        for some in chunks(sorted({row.vmid for row in rows if row.scope == scope})):
-            chosen = (guests.c.scope == scope) & guests.c.vmid.in_(some)
+        for chunk in chunks(sorted({row.vmid for row in rows if row.scope == scope})):
+            chosen = (guests.c.scope == scope) & guests.c.vmid.in_(chunk)
             found.update({(scope, row.vmid): row for row in tx.connection.execute(select(guests).where(chosen))})
     return found
 
@@ -127,9 +129,9 @@ def guests_of(tx: Tx, rows: Collection[Snapshot]) -> dict[tuple[str, int], Row[A
 def in_use(tx: Tx, rows: Collection[Snapshot], now: int) -> set[str]:
     """Return the operations of some rows that may still roll back their guest: open ones, or with a held target."""
     found: set[str] = set()
-    for some in chunks(sorted({row.operation_id for row in rows if row.operation_id})):
+    for chunk in chunks(sorted({row.operation_id for row in rows if row.operation_id})):
         busy = operations.c.status.in_(OPEN) | (operations.c.held_until > now)
-        chosen = operations.c.id.in_(some) & busy
+        chosen = operations.c.id.in_(chunk) & busy
         found.update(tx.connection.execute(select(operations.c.id).where(chosen)).scalars())
     return found
 
@@ -141,20 +143,22 @@ def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[s
     return {(row.scope, row.agent_id, row.object): row for row in rows}
 
 
-def maker(tx: Tx, operation_id: str, team_id: str, vmid: int) -> Maker | None:
+def find_creating_patch(tx: Tx, operation_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
     """Find the patch of this team's guest that a snapshot names as its maker."""
     chosen = (operations.c.id == operation_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
     columns = (operations.c.id, operations.c.agent_id, operations.c.status)
     row = tx.connection.execute(select(*columns).where(chosen & (operations.c.kind == "patch"))).first()
-    return None if row is None else Maker(**row._mapping)
+    return None if row is None else CreatingPatch(**row._mapping)
 
 
 def rescope(tx: Tx, old: str, new: str) -> None:
     """Move the rows of one scope into another; if both have the same snapshot, the row of the other scope is kept."""
-    there = select(snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(snapshots.c.scope == new)
-    known = {tuple(row) for row in tx.connection.execute(there)}
-    mine = select(snapshots.c.id, snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(snapshots.c.scope == old)
-    for key, *what in tx.connection.execute(mine).all():
+    existing = select(snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(snapshots.c.scope == new)
+    known = {tuple(row) for row in tx.connection.execute(existing)}
+    matching = select(snapshots.c.id, snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(
+        snapshots.c.scope == old
+    )
+    for key, *what in tx.connection.execute(matching).all():
         condition = snapshots.c.id == key
         if tuple(what) in known:
             tx.connection.execute(delete(snapshots).where(condition))
@@ -164,17 +168,17 @@ def rescope(tx: Tx, old: str, new: str) -> None:
 
 def forget(tx: Tx, before: int) -> int:
     """Delete rows of snapshots that were gone before a time, a bounded number at once; return their number."""
-    old = snapshots.c.state.not_in(LIVING) & (snapshots.c.state_at < before)
-    some = select(snapshots.c.id).where(old).limit(DROPPED_AT_ONCE)
-    return tx.connection.execute(delete(snapshots).where(snapshots.c.id.in_(some))).rowcount
+    old = snapshots.c.state.not_in(EXISTING_STATES) & (snapshots.c.state_at < before)
+    chunk = select(snapshots.c.id).where(old).limit(DELETE_BATCH)
+    return tx.connection.execute(delete(snapshots).where(snapshots.c.id.in_(chunk))).rowcount
 
 
-def _one(tx: Tx, chosen: ColumnElement[bool]) -> Snapshot | None:
+def _to_snapshot(tx: Tx, chosen: ColumnElement[bool]) -> Snapshot | None:
     row = tx.connection.execute(select(snapshots).where(chosen)).first()
     return None if row is None else Snapshot(**row._mapping)
 
 
-def _chosen(teams: Collection[str], wanted: Filter) -> ColumnElement[bool]:
+def _filtered(teams: Collection[str], wanted: Filter) -> ColumnElement[bool]:
     chosen: ColumnElement[bool] = snapshots.c.team_id.in_(teams)
     for name in ("vmid", "operation_id", "kind"):
         if (value := getattr(wanted, name)) not in ("", None):
@@ -185,11 +189,11 @@ def _chosen(teams: Collection[str], wanted: Filter) -> ColumnElement[bool]:
         chosen &= snapshots.c.state.in_(wanted.states)
     if wanted.before is not None:
         chosen &= func.coalesce(snapshots.c.made_at, snapshots.c.created_at) < wanted.before
-    here = (guests.c.scope == snapshots.c.scope) & (guests.c.vmid == snapshots.c.vmid)
+    same_guest = (guests.c.scope == snapshots.c.scope) & (guests.c.vmid == snapshots.c.vmid)
     if wanted.guest_id:
-        chosen &= select(guests.c.id).where(here & (guests.c.id == wanted.guest_id)).exists()
+        chosen &= select(guests.c.id).where(same_guest & (guests.c.id == wanted.guest_id)).exists()
     if wanted.agent_id:  # the agent that made it, and the one that reports its guest now, since a guest may have moved
-        guest_ids = select(guests.c.id).where(here & (guests.c.reported_by == wanted.agent_id)).exists()
+        guest_ids = select(guests.c.id).where(same_guest & (guests.c.reported_by == wanted.agent_id)).exists()
         chosen &= or_(snapshots.c.agent_id == wanted.agent_id, guest_ids)
     if wanted.cluster:
         known = select(clusters.c.id).where(clusters.c.cluster_name == wanted.cluster)

@@ -87,13 +87,13 @@ def find(tx: Tx, key: str, teams: Collection[str]) -> Storage | None:
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: StorageFilter) -> tuple[list[Storage], int]:
     """Return a page of storages by name and node, and the total number."""
-    chosen = _chosen(teams, wanted)
+    chosen = _filtered(teams, wanted)
     ordered = select(storages).where(chosen).order_by(storages.c.name, storages.c.node, storages.c.id)
     rows = tx.connection.execute(ordered.limit(limit).offset(offset)).all()
     return [Storage(**row._mapping) for row in rows], total_of(tx, storages, chosen, len(rows), limit, offset)
 
 
-def _chosen(teams: Collection[str], wanted: StorageFilter) -> ColumnElement[bool]:
+def _filtered(teams: Collection[str], wanted: StorageFilter) -> ColumnElement[bool]:
     chosen: ColumnElement[bool] = storages.c.team_id.in_(teams)
     for name in ("node", "kind"):
         if value := getattr(wanted, name):

@@ -79,8 +79,8 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: TaskFi
 
 def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     """Move the tasks of one scope into another, except those that exist there."""
-    there = select(tasks.c.upid).where(tasks.c.scope == new)
-    tx.connection.execute(delete(tasks).where((tasks.c.scope == old) & tasks.c.upid.in_(there)))
+    existing = select(tasks.c.upid).where(tasks.c.scope == new)
+    tx.connection.execute(delete(tasks).where((tasks.c.scope == old) & tasks.c.upid.in_(existing)))
     tx.connection.execute(update(tasks).where(tasks.c.scope == old).values(scope=new, cluster_pk=cluster_pk))
 
 

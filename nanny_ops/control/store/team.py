@@ -61,8 +61,8 @@ def change(tx: Tx, team_id: str, **values: Any) -> None:
 
 def key(tx: Tx, team_id: str) -> Key | None:
     """Return a team's SSH key, if any, and lock the team, so that two processes create only one."""
-    mine = select(teams.c.ssh_public_key, teams.c.ssh_private_key).where(teams.c.id == team_id)
-    row = tx.connection.execute(tx.held(mine)).first()
+    condition = select(teams.c.ssh_public_key, teams.c.ssh_private_key).where(teams.c.id == team_id)
+    row = tx.connection.execute(tx.held(condition)).first()
     return None if row is None or row.ssh_public_key is None else Key(row.ssh_public_key, row.ssh_private_key)
 
 
@@ -73,8 +73,8 @@ def join(tx: Tx, user_id: str, team_id: str, role: str) -> None:
 
 def leave(tx: Tx, user_id: str, team_id: str) -> None:
     """Remove a user from a team, if they are in it."""
-    mine = (memberships.c.user_id == user_id) & (memberships.c.team_id == team_id)
-    tx.connection.execute(delete(memberships).where(mine))
+    condition = (memberships.c.user_id == user_id) & (memberships.c.team_id == team_id)
+    tx.connection.execute(delete(memberships).where(condition))
 
 
 def leave_all(tx: Tx, user_id: str) -> None:
@@ -101,19 +101,19 @@ def names(tx: Tx) -> dict[str, str]:
 
 def page(tx: Tx, ids: Collection[str], limit: int, offset: int, name: str = "") -> tuple[list[Team], int]:
     """Return a page of these teams by name, optionally only the one with ``name``, and the total number."""
-    mine: ColumnElement[bool] = teams.c.id.in_(ids)
+    condition: ColumnElement[bool] = teams.c.id.in_(ids)
     if name:
-        mine &= teams.c.name == name
+        condition &= teams.c.name == name
     enrolled = select(func.count()).where((agents.c.team_id == teams.c.id) & (agents.c.status != "revoked"))
     people = select(func.count()).where(memberships.c.team_id == teams.c.id)
     counts = (enrolled.scalar_subquery().label("agents"), people.scalar_subquery().label("members"))
-    found = select(teams.c.id, teams.c.name, teams.c.created_at, *counts).where(mine).order_by(teams.c.name)
+    found = select(teams.c.id, teams.c.name, teams.c.created_at, *counts).where(condition).order_by(teams.c.name)
     rows = tx.connection.execute(found.limit(limit).offset(offset))
-    total = tx.connection.execute(select(func.count()).select_from(teams).where(mine)).scalar_one()
+    total = tx.connection.execute(select(func.count()).select_from(teams).where(condition)).scalar_one()
     return [Team(**row._mapping) for row in rows], total
 
 
-def concerned(tx: Tx, team_id: str) -> list[str]:
+def viewer_ids(tx: Tx, team_id: str) -> list[str]:
     """Return the ids of all accounts that may see a team: its members, and admins of the installation."""
     inside = select(memberships.c.user_id).where(memberships.c.team_id == team_id)
     chosen = users.c.is_admin.is_(True) | users.c.id.in_(inside)
@@ -122,9 +122,9 @@ def concerned(tx: Tx, team_id: str) -> list[str]:
 
 def members(tx: Tx, team_id: str, limit: int, offset: int) -> tuple[list[Member], int]:
     """Return a page of a team's members by e-mail address, and the total number."""
-    mine = memberships.c.team_id == team_id
+    condition = memberships.c.team_id == team_id
     columns = (users.c.id.label("user_id"), users.c.email, users.c.name, memberships.c.role, users.c.disabled)
-    found = select(*columns).join(users, users.c.id == memberships.c.user_id).where(mine).order_by(users.c.email)
+    found = select(*columns).join(users, users.c.id == memberships.c.user_id).where(condition).order_by(users.c.email)
     rows = tx.connection.execute(found.limit(limit).offset(offset))
-    total = tx.connection.execute(select(func.count()).select_from(memberships).where(mine)).scalar_one()
+    total = tx.connection.execute(select(func.count()).select_from(memberships).where(condition)).scalar_one()
     return [Member(**row._mapping) for row in rows], total

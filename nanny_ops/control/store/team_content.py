@@ -29,7 +29,7 @@ from nanny_ops.control.store.tables import (
 from nanny_ops.protocol.operation import OPEN
 
 #: Tables whose rows stay with the team when an agent moves, since they belong to the team itself.
-STAYING = frozenset(
+UNMOVED_TABLES = frozenset(
     {
         "audit",
         "corpora",
@@ -79,10 +79,10 @@ def count(tx: Tx, team_id: str, now: int) -> dict[str, int]:
         "open playbook runs": (operations, RUNS & operations.c.status.in_(OPEN)),
     }
     found = {}
-    for what, (table, chosen) in counted.items():
+    for kind, (table, chosen) in counted.items():
         query = select(func.count()).select_from(table).where((table.c.team_id == team_id) & chosen)
-        found[what] = tx.connection.execute(query).scalar_one()
-    return {what: number for what, number in found.items() if number}
+        found[kind] = tx.connection.execute(query).scalar_one()
+    return {kind: number for kind, number in found.items() if number}
 
 
 def operation_ids(tx: Tx, team_id: str) -> list[str]:
@@ -105,31 +105,31 @@ def drop(tx: Tx, team_id: str) -> None:
 def move(tx: Tx, agent_ids: Collection[str], cluster_pk: str | None, old: str, new: str) -> None:
     """Move agents (all of a cluster, or one outside clusters) with all their data to another team."""
     scopes = [*agent_ids, *([cluster_pk] if cluster_pk else [])]
-    _take_orders(tx, agent_ids)
+    _reassign_orders(tx, agent_ids)
     _move_events(tx, agent_ids, scopes, old, new)
-    chosen = {name: _known_by(table, agent_ids, scopes) for name, table in METADATA.tables.items()}
+    chosen = {name: _owned_by(table, agent_ids, scopes) for name, table in METADATA.tables.items()}
     # The batch of an order stays with the old team, which must not see later events of the moved orders.
     tx.connection.execute(update(operations).where(operations.c.agent_id.in_(agent_ids)).values(batch_id=None))
-    for name, mine in chosen.items():
-        if mine is not None:
+    for name, own in chosen.items():
+        if own is not None:
             table = METADATA.tables[name]
-            tx.connection.execute(update(table).where(mine & (table.c.team_id == old)).values(team_id=new))
+            tx.connection.execute(update(table).where(own & (table.c.team_id == old)).values(team_id=new))
 
 
-def _take_orders(tx: Tx, agent_ids: Collection[str]) -> None:
+def _reassign_orders(tx: Tx, agent_ids: Collection[str]) -> None:
     """Assign orders of other agents to these agents if their packages refer to them, as after a new enrolment.
 
     A package refers to its order, which would otherwise be deleted with the team of the other agent.
     """
     known = packages.c.agent_id.in_(agent_ids)
-    heir = select(func.min(packages.c.agent_id)).where(known & (packages.c.operation_id == operations.c.id))
-    theirs = operations.c.id.in_(select(packages.c.operation_id).where(known)) & operations.c.agent_id.not_in(agent_ids)
-    tx.connection.execute(update(operations).where(theirs).values(agent_id=heir.scalar_subquery()))
+    successor = select(func.min(packages.c.agent_id)).where(known & (packages.c.operation_id == operations.c.id))
+    other = operations.c.id.in_(select(packages.c.operation_id).where(known)) & operations.c.agent_id.not_in(agent_ids)
+    tx.connection.execute(update(operations).where(other).values(agent_id=successor.scalar_subquery()))
 
 
-def _known_by(table: Table, agent_ids: Collection[str], scopes: Collection[str]) -> ColumnElement[bool] | None:
+def _owned_by(table: Table, agent_ids: Collection[str], scopes: Collection[str]) -> ColumnElement[bool] | None:
     """Return the condition for rows of a table that belong to agents, or None if the table has no such rows."""
-    if table.name in STAYING or "team_id" not in table.c:
+    if table.name in UNMOVED_TABLES or "team_id" not in table.c:
         return None
     if table is events:
         return events.c.subject.in_(agent_ids)

@@ -16,7 +16,7 @@ from nanny_ops.control.store.transaction import total_of
 from nanny_ops.protocol.thread import MessageRole
 
 #: Old threads that one transaction deletes.
-FORGOTTEN_AT_ONCE = 200
+DELETE_BATCH = 200
 _ADD, _ADD_MESSAGE = insert(threads), insert(messages)
 _FIND = select(threads).where(threads.c.id == bindparam("thread_id"))
 _CHANGE = update(threads).where(threads.c.id == bindparam("thread_id"))
@@ -124,7 +124,7 @@ def list_messages(tx: Tx, thread_id: str, limit: int, offset: int) -> list[Messa
 def forget(tx: Tx, before: int) -> None:
     """Delete some threads that are unused since an instant or whose owner was removed, with their runs."""
     due = (threads.c.updated_at < before) | threads.c.owner_id.not_in(select(users.c.id))
-    oldest = select(threads.c.id).where(due).limit(FORGOTTEN_AT_ONCE)
+    oldest = select(threads.c.id).where(due).limit(DELETE_BATCH)
     for thread_id in tx.connection.execute(tx.held(oldest, pass_over=True)).scalars().all():
         orders = select(runs.c.operation_id).where(runs.c.thread_id == thread_id)
         retention.drop(tx, tx.connection.execute(orders).scalars().all())

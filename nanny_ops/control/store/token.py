@@ -47,11 +47,11 @@ class Visible:
         """Return the condition."""
         person = tokens.c.kind == "operator"
         own = and_(tokens.c.created_by == self.owner, tokens.c.team_id.in_(self.owned)) if self.owner else false()
-        mine = or_(
+        condition = or_(
             and_(~person, tokens.c.team_id.in_(self.machines)),
             and_(person, or_(own, tokens.c.team_id.in_(self.people))),
         )
-        return and_(tokens.c.kind.in_(self.kinds), mine)
+        return and_(tokens.c.kind.in_(self.kinds), condition)
 
 
 def add(tx: Tx, token: Token) -> None:
@@ -73,14 +73,14 @@ def page(
     tx: Tx, visible: Visible, limit: int, offset: int, name: str = "", id_prefix: str = ""
 ) -> tuple[list[Token], int]:
     """Return a page of visible tokens, optionally by name, newest first, and the total number."""
-    mine = visible.where()
+    condition = visible.where()
     if name:
-        mine &= tokens.c.name == name
+        condition &= tokens.c.name == name
     if id_prefix:
-        mine &= has_prefix(tokens.c.id, "token", id_prefix)
-    newest = select(tokens).where(mine).order_by(tokens.c.created_at.desc(), tokens.c.id)
+        condition &= has_prefix(tokens.c.id, "token", id_prefix)
+    newest = select(tokens).where(condition).order_by(tokens.c.created_at.desc(), tokens.c.id)
     rows = tx.connection.execute(newest.limit(limit).offset(offset))
-    total = tx.connection.execute(select(func.count()).select_from(tokens).where(mine)).scalar_one()
+    total = tx.connection.execute(select(func.count()).select_from(tokens).where(condition)).scalar_one()
     return [Token(**row._mapping) for row in rows], total
 
 
@@ -91,14 +91,14 @@ def change(tx: Tx, token_id: str, **values: Any) -> None:
 
 def revoke_owned(tx: Tx, user_id: str, now: int) -> None:
     """Revoke the tokens of a person's automation; those of machines belong to their team and stay valid."""
-    mine = (tokens.c.kind == "operator") & (tokens.c.created_by == user_id) & tokens.c.revoked_at.is_(None)
-    tx.connection.execute(update(tokens).where(mine).values(revoked_at=now))
+    condition = (tokens.c.kind == "operator") & (tokens.c.created_by == user_id) & tokens.c.revoked_at.is_(None)
+    tx.connection.execute(update(tokens).where(condition).values(revoked_at=now))
 
 
 def revoke_named(tx: Tx, team_id: str, name: str, now: int) -> None:
     """Revoke a team's tokens for automation with a name."""
-    mine = (tokens.c.team_id == team_id) & (tokens.c.name == name) & (tokens.c.kind == "operator")
-    tx.connection.execute(update(tokens).where(mine & tokens.c.revoked_at.is_(None)).values(revoked_at=now))
+    condition = (tokens.c.team_id == team_id) & (tokens.c.name == name) & (tokens.c.kind == "operator")
+    tx.connection.execute(update(tokens).where(condition & tokens.c.revoked_at.is_(None)).values(revoked_at=now))
 
 
 def spend(tx: Tx, token_id: str, now: int) -> bool:

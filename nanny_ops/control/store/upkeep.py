@@ -55,15 +55,15 @@ def read_ahead(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]
 
 
 def _find(tx: Tx, scope: str, target: str) -> Upkeep | None:
-    mine = (upkeep.c.scope == scope) & (upkeep.c.target == target)
-    row = tx.connection.execute(select(upkeep).where(mine)).first()
+    condition = (upkeep.c.scope == scope) & (upkeep.c.target == target)
+    row = tx.connection.execute(select(upkeep).where(condition)).first()
     return None if row is None else Upkeep(**row._mapping)
 
 
 def put(tx: Tx, row: Upkeep) -> None:
     """Store the patch status of one target, replacing its row."""
-    mine = (upkeep.c.scope == row.scope) & (upkeep.c.target == row.target)
-    tx.connection.execute(delete(upkeep).where(mine))
+    condition = (upkeep.c.scope == row.scope) & (upkeep.c.target == row.target)
+    tx.connection.execute(delete(upkeep).where(condition))
     tx.connection.execute(insert(upkeep).values(**vars(row)))
 
 
@@ -71,8 +71,8 @@ def rescope(tx: Tx, old: str, new: str) -> None:
     """Move the rows of one scope into another; if both have a target, the later scan is kept."""
     for row in tx.connection.execute(select(upkeep).where(upkeep.c.scope == old)).all():
         moved = Upkeep(**{**row._mapping, "scope": new})
-        there = find(tx, new, moved.target)
-        if there is None or (there.looked_at or 0) < (moved.looked_at or 0):
+        existing = find(tx, new, moved.target)
+        if existing is None or (existing.looked_at or 0) < (moved.looked_at or 0):
             put(tx, moved)
     tx.connection.execute(delete(upkeep).where(upkeep.c.scope == old))
 

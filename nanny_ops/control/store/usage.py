@@ -8,7 +8,7 @@ from typing import Any
 from sqlalchemy import ColumnElement, FromClause, Table, and_, bindparam, delete, func, select, update
 
 from nanny_ops.control.store.columns import upsert
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Tx, oldest
+from nanny_ops.control.store.database import DELETE_BATCH, Tx, oldest
 from nanny_ops.control.store.proxmox_tables import usage, usage_days, usage_progress
 
 #: One hour in microseconds, the unit of a roll-up.
@@ -50,10 +50,10 @@ class Progress:
 
 def add(tx: Tx, row: Raw) -> None:
     """Store a reading, unless it exists; its hour will be rolled up (again)."""
-    made = _insert(tx)
-    tx.connection.execute(made(usage).on_conflict_do_nothing().values(**vars(row)))
+    statement = _insert(tx)
+    tx.connection.execute(statement(usage).on_conflict_do_nothing().values(**vars(row)))
     hour = row.at - row.at % HOUR
-    begun = made(usage_progress).values(scope=row.scope, team_id=row.team_id, done_until=hour)
+    begun = statement(usage_progress).values(scope=row.scope, team_id=row.team_id, done_until=hour)
     later = usage_progress.c.done_until > hour
     upsert = begun.on_conflict_do_update(index_elements=["scope"], set_={"done_until": hour}, where=later)
     tx.connection.execute(upsert)
@@ -61,30 +61,30 @@ def add(tx: Tx, row: Raw) -> None:
 
 def between(tx: Tx, scope: str, teams: Collection[str], since: int, until: int, limit: int) -> Iterator[Raw]:
     """Yield a scope's readings from ``since`` to before ``until``, newest first."""
-    mine = (usage.c.scope == scope) & usage.c.team_id.in_(teams) & (usage.c.at >= since) & (usage.c.at < until)
-    rows = tx.connection.execute(select(usage).where(mine).order_by(usage.c.at.desc()).limit(limit))
+    condition = (usage.c.scope == scope) & usage.c.team_id.in_(teams) & (usage.c.at >= since) & (usage.c.at < until)
+    rows = tx.connection.execute(select(usage).where(condition).order_by(usage.c.at.desc()).limit(limit))
     return (Raw(**row._mapping) for row in rows)
 
 
 def days(tx: Tx, scope: str, teams: Collection[str], day: int) -> dict[str, bytes]:
     """Return one day of all objects of a scope."""
-    mine = (usage_days.c.scope == scope) & usage_days.c.team_id.in_(teams) & (usage_days.c.day == day)
-    rows = tx.connection.execute(select(usage_days.c.object, usage_days.c.body).where(mine))
+    condition = (usage_days.c.scope == scope) & usage_days.c.team_id.in_(teams) & (usage_days.c.day == day)
+    rows = tx.connection.execute(select(usage_days.c.object, usage_days.c.body).where(condition))
     return {row.object: row.body for row in rows}
 
 
 def days_of(tx: Tx, scope: str, teams: Collection[str], key: str, first: int, last: int) -> dict[int, bytes]:
     """Return one object's days from ``first`` to ``last``."""
-    mine = (usage_days.c.scope == scope) & usage_days.c.team_id.in_(teams) & (usage_days.c.object == key)
-    rows = tx.connection.execute(select(usage_days).where(mine & usage_days.c.day.between(first, last)))
+    condition = (usage_days.c.scope == scope) & usage_days.c.team_id.in_(teams) & (usage_days.c.object == key)
+    rows = tx.connection.execute(select(usage_days).where(condition & usage_days.c.day.between(first, last)))
     return {row.day: row.body for row in rows}
 
 
 def put_days(tx: Tx, rows: Sequence[Day]) -> None:
     """Store days, replacing earlier rows."""
-    made = _insert(tx)(usage_days)
-    changed = {"body": made.excluded.body, "summary": made.excluded.summary}
-    upsert = made.on_conflict_do_update(index_elements=["scope", "object", "day"], set_=changed)
+    statement = _insert(tx)(usage_days)
+    changed = {"body": statement.excluded.body, "summary": statement.excluded.summary}
+    upsert = statement.on_conflict_do_update(index_elements=["scope", "object", "day"], set_=changed)
     tx.connection.execute(upsert, [vars(row) for row in rows])
 
 
@@ -104,23 +104,23 @@ def due(tx: Tx, before: int) -> Progress | None:
 
 def next_reading(tx: Tx, scope: str, since: int) -> int | None:
     """Return the time of a scope's next reading."""
-    mine = (usage.c.scope == scope) & (usage.c.at >= since)
-    return tx.connection.execute(select(func.min(usage.c.at)).where(mine)).scalar()
+    condition = (usage.c.scope == scope) & (usage.c.at >= since)
+    return tx.connection.execute(select(func.min(usage.c.at)).where(condition)).scalar()
 
 
 def advance(tx: Tx, before: Progress, until: int) -> None:
     """Store the progress of a scope, unless a late reading has reset it meanwhile."""
-    mine = (usage_progress.c.scope == before.scope) & (usage_progress.c.done_until == before.done_until)
-    tx.connection.execute(update(usage_progress).where(mine).values(done_until=until))
+    condition = (usage_progress.c.scope == before.scope) & (usage_progress.c.done_until == before.done_until)
+    tx.connection.execute(update(usage_progress).where(condition).values(done_until=until))
 
 
 def move(tx: Tx, old: str, new: str) -> None:
     """Move the readings of a scope into another, except those whose time or day exists there."""
     for table, keys in ((usage, ("at", "agent_id", "part")), (usage_days, ("object", "day"))):
-        there = table.alias()
-        same = (there.c.scope == new) & _all_equal(table, there, keys)
-        mine = (table.c.scope == old) & ~select(there.c.scope).where(same).exists()
-        tx.connection.execute(update(table).where(mine).values(scope=new))
+        existing = table.alias()
+        same = (existing.c.scope == new) & _all_equal(table, existing, keys)
+        condition = (table.c.scope == old) & ~select(existing.c.scope).where(same).exists()
+        tx.connection.execute(update(table).where(condition).values(scope=new))
         tx.connection.execute(delete(table).where(table.c.scope == old))
     tx.connection.execute(delete(usage_progress).where(usage_progress.c.scope.in_([old, new])))
 
@@ -132,17 +132,17 @@ def forget(tx: Tx, before: int) -> int:
 
 def forget_days(tx: Tx, before: int) -> int:
     """Delete rolled up days before a day, a bounded number at once; return their number."""
-    some = select(usage_days.c.scope, usage_days.c.object, usage_days.c.day).where(usage_days.c.day < before)
-    found = tx.connection.execute(some.limit(DROPPED_AT_ONCE)).all()
+    chunk = select(usage_days.c.scope, usage_days.c.object, usage_days.c.day).where(usage_days.c.day < before)
+    found = tx.connection.execute(chunk.limit(DELETE_BATCH)).all()
     if found:
         keys = [{"the_scope": row.scope, "the_object": row.object, "the_day": row.day} for row in found]
-        mine = (usage_days.c.scope == bindparam("the_scope")) & (usage_days.c.object == bindparam("the_object"))
-        tx.connection.execute(delete(usage_days).where(mine & (usage_days.c.day == bindparam("the_day"))), keys)
+        condition = (usage_days.c.scope == bindparam("the_scope")) & (usage_days.c.object == bindparam("the_object"))
+        tx.connection.execute(delete(usage_days).where(condition & (usage_days.c.day == bindparam("the_day"))), keys)
     return len(found)
 
 
-def _all_equal(table: Table, there: FromClause, keys: tuple[str, ...]) -> ColumnElement[bool]:
-    return and_(*(table.c[key] == there.c[key] for key in keys))
+def _all_equal(table: Table, existing: FromClause, keys: tuple[str, ...]) -> ColumnElement[bool]:
+    return and_(*(table.c[key] == existing.c[key] for key in keys))
 
 
 def _insert(tx: Tx) -> Callable[[Table], Any]:

@@ -47,15 +47,15 @@ def get(tx: Tx, user_id: str) -> User | None:
 
 def page(tx: Tx, teams: Collection[str] | None, limit: int, offset: int, email: str = "") -> tuple[list[User], int]:
     """Return a page of accounts in some teams by e-mail address, optionally only one, and the total number."""
-    mine = _within(teams)
+    condition = _within(teams)
     if email:
-        mine &= users.c.email == email.lower()
-    rows = tx.connection.execute(select(users).where(mine).order_by(users.c.email).limit(limit).offset(offset))
-    total = tx.connection.execute(select(func.count()).select_from(users).where(mine)).scalar_one()
+        condition &= users.c.email == email.lower()
+    rows = tx.connection.execute(select(users).where(condition).order_by(users.c.email).limit(limit).offset(offset))
+    total = tx.connection.execute(select(func.count()).select_from(users).where(condition)).scalar_one()
     return [User(**row._mapping) for row in rows], total
 
 
-def one(tx: Tx, user_id: str, teams: Collection[str] | None) -> User | None:
+def get_locked(tx: Tx, user_id: str, teams: Collection[str] | None) -> User | None:
     """Find and lock an account that is only in these teams; None as teams means any."""
     return _user(tx.connection.execute(tx.held(select(users).where((users.c.id == user_id) & _within(teams)))).first())
 
@@ -102,9 +102,9 @@ def _within(teams: Collection[str] | None) -> ColumnElement[bool]:
     """Return the condition that an account is only in these teams, and not admin of the installation."""
     if teams is None:
         return true()
-    here = exists().where((memberships.c.user_id == users.c.id) & memberships.c.team_id.in_(teams))
-    elsewhere = exists().where((memberships.c.user_id == users.c.id) & memberships.c.team_id.not_in(teams))
-    return and_(here, ~elsewhere, users.c.is_admin.is_(False))
+    in_teams = exists().where((memberships.c.user_id == users.c.id) & memberships.c.team_id.in_(teams))
+    in_other_teams = exists().where((memberships.c.user_id == users.c.id) & memberships.c.team_id.not_in(teams))
+    return and_(in_teams, ~in_other_teams, users.c.is_admin.is_(False))
 
 
 def _user(row: Row[Any] | None) -> User | None:

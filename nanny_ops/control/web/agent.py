@@ -14,10 +14,10 @@ router = make_router("/console/agents")
 @router.get("")
 async def list_agents(visit: AsVisit, paging: Paging) -> Response:
     """Show agents with the updates of their hosts."""
-    listed = await api.list_agents(visit.who, visit.control, paging)
+    listed = await api.list_agents(visit.person, visit.control, paging)
     ids = [agent.agent_id for agent in listed.items]
     hosts = await visit.control.database.read(
-        lambda tx: upkeep.assess(tx, list(store.some(tx, ids).values()), (), (), visit.now)
+        lambda tx: upkeep.assess(tx, list(store.get_many(tx, ids).values()), (), (), visit.now)
     )
     return visit.render("agent_list.html", listed=listed, hosts=hosts)
 
@@ -25,20 +25,20 @@ async def list_agents(visit: AsVisit, paging: Paging) -> Response:
 @router.get("/{agent_id}")
 async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     """Show an agent, its policy and its host."""
-    agent = await api.get_agent(agent_id, visit.who, visit.control)
-    target = await visit.control.database.read(lambda tx: target_detail.of_host(tx, visit.who, agent_id, visit.now))
+    agent = await api.get_agent(agent_id, visit.person, visit.control)
+    target = await visit.control.database.read(lambda tx: target_detail.of_host(tx, visit.person, agent_id, visit.now))
     return visit.render("agent.html", agent=agent, target=target)
 
 
 @router.post("/{agent_id}/revoke")
 async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
     """Revoke an agent."""
-    await api.revoke_agent(agent_id, visit.who, visit.control)
+    await api.revoke_agent(agent_id, visit.person, visit.control)
     return visit.back("The agent is revoked.")
 
 
 @router.post("/{agent_id}/resume")
 async def resume_agent(visit: AsVisit, agent_id: str) -> Response:
     """Resume a node that was paused after failures."""
-    await api.resume_agent(agent_id, visit.who, visit.control)
+    await api.resume_agent(agent_id, visit.person, visit.control)
     return visit.back("Orders on this node continue.")

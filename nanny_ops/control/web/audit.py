@@ -29,7 +29,7 @@ async def show_audit_log(
     """List entries, newest first; ``actor`` is an id or an e-mail address, and the two days are included."""
     user = await visit.control.database.read(lambda tx: users.by_email(tx, actor.strip())) if "@" in actor else None
     entries = await api.list_audit_entries(
-        visit.who,
+        visit.person,
         visit.control,
         paging,
         action=action.strip(),
@@ -39,7 +39,7 @@ async def show_audit_log(
         until=_instant(visit, until, time.max),
     )
     values = [value for entry in entries.items for value in (entry.object, *entry.detail.values())]
-    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.who, values))
+    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.person, values))
     return visit.render("audit.html", mentions=mentions, entries=entries, query=visit.request.query_params)
 
 

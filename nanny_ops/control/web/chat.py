@@ -46,7 +46,7 @@ Id = Annotated[str, Form(max_length=64)]
 async def start_chat(visit: AsVisit, paging: Paging, *, archived: bool = False) -> Response:
     """Offer a new conversation, and list the earlier ones."""
     found, total = await visit.control.database.read(
-        lambda tx: store.page(tx, visit.who.id, visit.who.teams, paging.limit, paging.offset, archived=archived)
+        lambda tx: store.page(tx, visit.person.id, visit.person.teams, paging.limit, paging.offset, archived=archived)
     )
     listed = paging.of([threads.to_response(thread) for thread in found], total)
     return visit.render("chat_list.html", listed=listed, archived=archived, examples=EXAMPLES, key=secrets.token_hex())
@@ -60,17 +60,19 @@ async def send_question(
     text = question.replace("\r\n", "\n")
     if text.strip().lower() == NEW:
         return visit.redirect(router.prefix)
-    admit(visit.request.scope, visit.control.limits.hit(EXECUTION, "execution", visit.who.id))
+    admit(visit.request.scope, visit.control.limits.hit(EXECUTION, "execution", visit.person.id))
     once = key and hashlib.sha256(ascii((key, text)).encode()).hexdigest()
-    asked = Question(text=text, text_field="question", thread_id=thread_id, idempotency_key=once)
-    run = await turn.send(visit.control, visit.who, asked)
+    new_question = Question(text=text, text_field="question", thread_id=thread_id, idempotency_key=once)
+    run = await turn.send(visit.control, visit.person, new_question)
     return visit.redirect(f"{router.prefix}/{run.thread_id}#{run.message_id}")
 
 
 @router.get("/runs/{run_id}")
 async def show_evidence(visit: AsVisit, run_id: str) -> Response:
     """Show each tool of a run with its arguments, its result and its sources."""
-    run = await visit.control.database.read(lambda tx: runs.to_detail(tx, runs.get(tx, visit.who, run_id), visit.now))
+    run = await visit.control.database.read(
+        lambda tx: runs.to_detail(tx, runs.get(tx, visit.person, run_id), visit.now)
+    )
     steps = (run.state.results.data, run.state.results.optimization, run.state.results.actions)
     evidence = [item for step in steps if step for item in step.evidence]
     return visit.render("chat_evidence.html", state=run.state, evidence=evidence)
@@ -79,7 +81,7 @@ async def show_evidence(visit: AsVisit, run_id: str) -> Response:
 @router.post("/runs/{run_id}/cancel")
 async def stop_answer(visit: AsVisit, run_id: str) -> Response:
     """Cancel a run."""
-    await turn.cancel(visit.control, visit.who, run_id)
+    await turn.cancel(visit.control, visit.person, run_id)
     return visit.back()
 
 
@@ -88,7 +90,7 @@ async def decide_action(
     visit: AsVisit, run_id: str, action_id: Id, decision: Annotated[Literal["approve", "deny"], Form()]
 ) -> Response:
     """Approve or deny the action that the page has shown."""
-    await turn.decide(visit.control, visit.who, run_id, Decision(action_ids=[action_id], decision=decision))
+    await turn.decide(visit.control, visit.person, run_id, Decision(action_ids=[action_id], decision=decision))
     return visit.back()
 
 
@@ -110,12 +112,12 @@ async def change_chat(
 ) -> Response:
     """Rename, archive or restore a thread."""
     request = ThreadRequest(title=title, metadata={"status": status})
-    await visit.control.database.write(lambda tx: threads.update(tx, visit.who, thread_id, request, visit.now))
+    await visit.control.database.write(lambda tx: threads.update(tx, visit.person, thread_id, request, visit.now))
     return visit.back()
 
 
 def _read(tx: Tx, visit: Visit, thread_id: str, skip: int) -> dict[str, Any]:
-    thread = threads.get(tx, visit.who, thread_id)
+    thread = threads.get(tx, visit.person, thread_id)
     end = max(0, thread.message_count - skip)
     latest = run_store.page(tx, thread.id, MESSAGES, 0)[0]
     running = next((run for run in latest if run.status == Status.RUNNING), None)
@@ -123,6 +125,8 @@ def _read(tx: Tx, visit: Visit, thread_id: str, skip: int) -> dict[str, Any]:
         "thread": threads.to_response(thread),
         "messages": store.list_messages(tx, thread.id, min(end, MESSAGES), max(0, end - MESSAGES)),
         "runs": {run.key: runs.to_progress(run, visit.now) for run in reversed(latest)},
-        "events": run_store.events_after(tx, 0, runs.MOST_EVENTS, order_id=running.id) if running else [],
-        "recent": [threads.to_response(item) for item in store.page(tx, visit.who.id, visit.who.teams, RECENT, 0)[0]],
+        "events": run_store.events_after(tx, 0, runs.MAX_EVENTS, order_id=running.id) if running else [],
+        "recent": [
+            threads.to_response(item) for item in store.page(tx, visit.person.id, visit.person.teams, RECENT, 0)[0]
+        ],
     }

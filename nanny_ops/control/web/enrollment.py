@@ -25,7 +25,7 @@ async def show_device(request: Request, user_code: Annotated[str, Query(max_leng
     waiting, refusal = None, ""
     if code := user_code.strip():
         try:
-            waiting = await api.get_device_request(request, code, visit.who, visit.control)
+            waiting = await api.get_device_request(request, code, visit.person, visit.control)
         except (NotFound, Conflict) as error:
             refusal = error.message
     return visit.render("enrollment.html", code=code, waiting=waiting, refusal=refusal)
@@ -40,7 +40,7 @@ async def decide(
     team_id: Annotated[str, Form()] = "",
 ) -> Response:
     """Allow or deny a machine."""
-    values = {"action": action, "user_code": user_code, "team_id": team_id or visit.who.chosen}
+    values = {"action": action, "user_code": user_code, "team_id": team_id or visit.person.chosen}
     decision = parse(Deny, values) if action == "deny" else parse(Authorize, values)
     await api.enroll_agent(decision, visit.request, visit.control, peer)
     notice = "Denied. The agent is informed." if action == "deny" else "Allowed. The agent connects within seconds."

@@ -14,8 +14,8 @@ router = make_router()
 @router.get("/events")
 async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Response:
     """Show events, newest first."""
-    listed = await api.list_events(visit.who, visit.control, paging, kind)
+    listed = await api.list_events(visit.person, visit.control, paging, kind)
     nouns = sorted({name.partition(".")[0] for name in KINDS})
     values = [value for event in listed.items for value in event["detail"].values()]
-    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.who, values))
+    mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.person, values))
     return visit.render("event_list.html", mentions=mentions, listed=listed, kind=kind, nouns=nouns)

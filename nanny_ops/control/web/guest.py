@@ -8,7 +8,7 @@ from nanny_ops.control.api.page import Paging
 from nanny_ops.control.services import event, fleet, guest_search, snapshot, target_detail
 from nanny_ops.control.services.guest_search import Entry, GuestQuery
 from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.snapshot import LIVING, Filter
+from nanny_ops.control.store.snapshot import EXISTING_STATES, Filter
 from nanny_ops.control.web import chart, shared_read
 from nanny_ops.control.web.download import csv_file
 from nanny_ops.control.web.page import AsVisit, Visit, make_router, parse
@@ -31,7 +31,7 @@ Wanted = Annotated[GuestQuery, Depends(_read_query)]
 async def all_guests(visit: Visit, *, rated: bool = True) -> list[Entry]:
     """Return the guests that a person may see; unless ``rated``, without their updates."""
     name = "rated guests" if rated else "guests"
-    return await shared_read.read(visit, name, lambda tx: guest_search.load(tx, visit.who, visit.now, rated=rated))
+    return await shared_read.read(visit, name, lambda tx: guest_search.load(tx, visit.person, visit.now, rated=rated))
 
 
 @router.get("")
@@ -69,16 +69,16 @@ def _row(entry: Entry) -> tuple[object, ...]:
 @router.get("/{guest_id}")
 async def show_guest(visit: AsVisit, guest_id: str, period: chart.Period = "") -> Response:
     """Show all that is known of a guest."""
-    who, now = visit.who, visit.now
+    person, now = visit.person, visit.now
 
     def read(tx: Tx) -> dict[str, Any]:
-        row = fleet.measured(tx, who, "guest", guest_id)
-        events, _ = event.page(tx, who, 200, 0, "guest", fleet.object_of(row), 0)
+        row = fleet.measured(tx, person, "guest", guest_id)
+        events, _ = event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
         return {
-            "guest": fleet.guest(tx, who, guest_id, now),
-            "target": target_detail.of_guest(tx, who, guest_id, now),
+            "guest": fleet.guest(tx, person, guest_id, now),
+            "target": target_detail.of_guest(tx, person, guest_id, now),
             "usage": chart.read(tx, row, period, now),
-            "protections": snapshot.page(tx, who, Filter(guest_id=guest_id, states=LIVING), 50, 0, now)[0],
+            "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
             "events": [found for found in events if found["id"] == guest_id][:8],
         }
 
@@ -88,6 +88,6 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart.Period = "") -
 @router.get("/{guest_id}/updates.csv")
 async def download_updates(visit: AsVisit, guest_id: str) -> Response:
     """Download the pending updates of a guest."""
-    target = await visit.control.database.read(lambda tx: target_detail.of_guest(tx, visit.who, guest_id, visit.now))
+    target = await visit.control.database.read(lambda tx: target_detail.of_guest(tx, visit.person, guest_id, visit.now))
     rows = [(row.name, row.installed, row.candidate, row.security) for row in target.packages]
     return csv_file("updates", ("package", "installed", "available", "security"), rows)

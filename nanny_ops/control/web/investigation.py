@@ -18,7 +18,7 @@ router = make_router("/console/investigations")
 @router.get("")
 async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
     """Show investigations, newest first."""
-    wanted = order_history.visible(visit.who, "investigation")
+    wanted = order_history.visible(visit.person, "investigation")
     found = await visit.control.database.read(lambda tx: order_history.page(tx, wanted, paging.limit, paging.offset))
     return visit.render("investigation_list.html", listed=paging.of(*found))
 
@@ -27,8 +27,8 @@ async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
 async def create_investigation(visit: AsVisit) -> Response:
     """Start an investigation."""
     sent = await visit.request.form()
-    made = await api.create_investigation(dict(sent), visit.who, visit.control, str(sent.get("key", "")))
-    return made if isinstance(made, Response) else visit.redirect(f"/console/investigations/{made.id}")
+    created = await api.create_investigation(dict(sent), visit.person, visit.control, str(sent.get("key", "")))
+    return created if isinstance(created, Response) else visit.redirect(f"/console/investigations/{created.id}")
 
 
 @router.get("/{investigation_id}")
@@ -36,8 +36,8 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
     """Show an investigation; operators also get its steps, with the whole output of one ``command``."""
 
     def read(tx: Tx) -> dict[str, Any]:
-        order = service.get(tx, visit.who, investigation_id)
-        is_operator = order.team_id in visit.who.teams_as("operator")
+        order = service.get(tx, visit.person, investigation_id)
+        is_operator = order.team_id in visit.person.teams_as("operator")
         return {
             "row": order_history.with_names(tx, [order])[0],
             "investigation": service.KIND.to_detail(tx, order, visit.now),
@@ -51,5 +51,5 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
 @router.post("/{investigation_id}/actions/{number}/approve")
 async def approve_action(visit: AsVisit, investigation_id: str, number: int) -> Response:
     """Approve a proposed action."""
-    await api.approve_investigation_action(investigation_id, number, visit.who, visit.control)
+    await api.approve_investigation_action(investigation_id, number, visit.person, visit.control)
     return visit.back("Approved. The action runs if a new check confirms it.")

@@ -19,7 +19,7 @@ router = make_router()
 #: Browsers of one person; they do not count among the person's streams of the API.
 PER_PERSON = 100
 #: Seconds between two reads of the logs: at least, and at most, since audit entries do not wake the bus.
-PAUSE, LONGEST = 0.2, 0.8
+PAUSE, MAX_PAUSE = 0.2, 0.8
 #: Reads after the last browser has left, so that the next page need not be fetched twice.
 LINGER = 30
 
@@ -41,10 +41,10 @@ class Watcher:
         self._started = self._milliseconds()
         self.task = asyncio.create_task(self._follow(), context=contextvars.Context())
 
-    def add(self, stream: Stream, who: Person) -> None:
+    def add(self, stream: Stream, person: Person) -> None:
         """Send a stream the time of the last change, and each change from now on."""
-        self._listeners[stream] = who
-        stream.opening = _frame("start", max(self._changed.get(team, self._started) for team in ("", *who.teams)))
+        self._listeners[stream] = person
+        stream.opening = _frame("start", max(self._changed.get(team, self._started) for team in ("", *person.teams)))
 
     async def _follow(self) -> None:
         woken, idle = asyncio.Event(), 0
@@ -57,7 +57,7 @@ class Watcher:
                 idle = 0 if self._listeners else idle + 1
                 await asyncio.sleep(PAUSE)
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(LONGEST - PAUSE):
+                    async with asyncio.timeout(MAX_PAUSE - PAUSE):
                         await woken.wait()
         finally:
             stop()
@@ -67,20 +67,20 @@ class Watcher:
     def _announce(self, changes: store.Changes) -> None:
         self._position, at = changes.position, self._milliseconds()
         self._changed.update(dict.fromkeys(changes.teams, at))
-        for stream, who in list(self._listeners.items()):
+        for stream, person in list(self._listeners.items()):
             if self._control.streams.get(stream.client_id) is None:
                 del self._listeners[stream]
-            elif mine := [is_state for team, is_state in changes.teams.items() if not team or team in who.teams]:
-                stream.offer(0, _frame("state" if any(mine) else "progress", at))
+            elif own := [is_state for team, is_state in changes.teams.items() if not team or team in person.teams]:
+                stream.offer(0, _frame("state" if any(own) else "progress", at))
 
     def _milliseconds(self) -> int:
         return int(self._control.clock().timestamp() * 1000)
 
 
 @router.get("/live")
-async def stream_changes(visit: AsVisit, who: AsPerson, peer: Peer) -> Response:
+async def stream_changes(visit: AsVisit, person: AsPerson, peer: Peer) -> Response:
     """Send an event ``change`` whenever something has changed in one of the person's teams."""
-    control, app, owner = visit.control, visit.request.app.state, f"console:{who.id}"
+    control, app, owner = visit.control, visit.request.app.state, f"console:{person.id}"
     position, _ = await read_changes(control)
     if control.streams.owned(owner) >= PER_PERSON:
         raise RateLimited("Too many of your consoles are open; close one.", retry_after=60)
@@ -88,8 +88,8 @@ async def stream_changes(visit: AsVisit, who: AsPerson, peer: Peer) -> Response:
         app.watcher = Watcher(control, position)
     stream = control.streams.open(peer, owner, None)
     control.streams.share(stream, owner, (), ())
-    app.watcher.add(stream, who)
-    return StreamResponse(control.streams, stream, partial(is_still_authorized, visit.request, who))
+    app.watcher.add(stream, person)
+    return StreamResponse(control.streams, stream, partial(is_still_authorized, visit.request, person))
 
 
 def _frame(scope: str, at: int) -> bytes:

@@ -22,8 +22,8 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
     """Show each node with its step and its guests."""
 
     def read(tx: Tx) -> dict[str, Any]:
-        found = order.get(tx, visit.who, order_id, "maintenance")
-        children, _ = operations.page(tx, None, visit.who.teams, ORDERS, 0, batch_id=found.id)
+        found = order.get(tx, visit.person, order_id, "maintenance")
+        children, _ = operations.page(tx, None, visit.person.teams, ORDERS, 0, batch_id=found.id)
         row, *rows = order_history.with_names(tx, [found, *children])
         return {"row": row, "children": rows, "maintenance": service.KIND.to_response(found)}
 
@@ -34,5 +34,5 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
 async def steer_maintenance(visit: AsVisit, order_id: str, action: MaintenanceAction) -> Response:
     """Pause, resume or abort a maintenance."""
     act = {"pause": api.pause_maintenance, "resume": api.resume_maintenance, "abort": api.abort_maintenance}[action]
-    await act(order_id, visit.who, visit.control)
+    await act(order_id, visit.person, visit.control)
     return visit.back()

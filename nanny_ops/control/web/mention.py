@@ -39,11 +39,11 @@ class Mentions:
         return isinstance(value, str) and bool(_STAMP.fullmatch(value))
 
 
-def read(tx: Tx, who: Person, values: Iterable[object]) -> Mentions:
+def read(tx: Tx, person: Person, values: Iterable[object]) -> Mentions:
     """Look up those values that are IDs of the person's orders and agents, or of users."""
     ids = {value for value in values if isinstance(value, str) and _ID.fullmatch(value)}
-    found = [row for row in operations.some(tx, ids).values() if row.kind in order_history.KINDS]
-    orders = order_history.with_names(tx, [row for row in found if row.team_id in who.teams])
-    names = {key: agent.hostname for key, agent in agents.some(tx, ids).items() if agent.team_id in who.teams}
+    found = [row for row in operations.get_many(tx, ids).values() if row.kind in order_history.KINDS]
+    orders = order_history.with_names(tx, [row for row in found if row.team_id in person.teams])
+    names = {key: agent.hostname for key, agent in agents.get_many(tx, ids).items() if agent.team_id in person.teams}
     names |= {key: user.email for key in ids if key.startswith("user-") and (user := users.get(tx, key))}
-    return Mentions({row.order.id: row for row in orders}, {**who.team_names, **names})
+    return Mentions({row.order.id: row for row in orders}, {**person.team_names, **names})

@@ -44,6 +44,6 @@ ENTRIES = (
 )
 
 
-def entries_for(who: Person) -> list[Entry]:
+def entries_for(person: Person) -> list[Entry]:
     """Return the entries that a person may open."""
-    return [entry for entry in ENTRIES if who.teams_as(entry.role)]
+    return [entry for entry in ENTRIES if person.teams_as(entry.role)]

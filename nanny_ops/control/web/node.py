@@ -22,13 +22,15 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
     """Show clusters and nodes; the whole ``name`` of one node leads to its page."""
     nodes, clusters = await visit.control.database.read(
         lambda tx: (
-            fleet.nodes(tx, visit.who, paging.limit, paging.offset, cluster, name[:255], visit.now, gone=False),
-            fleet.clusters(tx, visit.who, fleet.MOST, 0, "", visit.now),
+            fleet.nodes(tx, visit.person, paging.limit, paging.offset, cluster, name[:255], visit.now, gone=False),
+            fleet.clusters(tx, visit.person, fleet.MAX_ROWS, 0, "", visit.now),
         )
     )
     if len(named := [node for node in nodes.items if node["name"] == name]) == 1:
         return visit.redirect(f"/console/nodes/{named[0]['id']}")
-    upkeep = await visit.control.database.read(lambda tx: target_detail.of_nodes(tx, visit.who, nodes.items, visit.now))
+    upkeep = await visit.control.database.read(
+        lambda tx: target_detail.of_nodes(tx, visit.person, nodes.items, visit.now)
+    )
     listed = paging.of(nodes.items, nodes.total)
     return visit.render("node_list.html", listed=listed, clusters=clusters.items, upkeep=upkeep)
 
@@ -36,17 +38,17 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
 @router.get("/{node_id}")
 async def show_node(visit: AsVisit, node_id: str, period: chart.Period = "") -> Response:
     """Show all that is known of a node."""
-    who, now = visit.who, visit.now
+    person, now = visit.person, visit.now
 
     def read(tx: Tx) -> dict[str, Any]:
-        if (row := proxmox.node(tx, node_id, who.teams)) is None:
+        if (row := proxmox.node(tx, node_id, person.teams)) is None:
             raise NotFound(f"There is no node '{node_id[:64]}'.")
         agent, cluster = target_detail.agent_on(tx, row), row.cluster_pk or ""
-        storages = fleet.storages(tx, who, fleet.MOST, 0, StorageFilter(cluster=cluster, node=row.name), now)
-        tasks = fleet.tasks(tx, who, 20, 0, TaskFilter(cluster=cluster, node=row.name), now)
+        storages = fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(cluster=cluster, node=row.name), now)
+        tasks = fleet.tasks(tx, person, 20, 0, TaskFilter(cluster=cluster, node=row.name), now)
         return {
-            "node": fleet.node(tx, who, node_id, now),
-            "target": target_detail.of_host(tx, who, agent.id, now) if agent else None,
+            "node": fleet.node(tx, person, node_id, now),
+            "target": target_detail.of_host(tx, person, agent.id, now) if agent else None,
             "usage": chart.read(tx, row, period, now),
             "storages": _on(row, storages),
             "tasks": _on(row, tasks),

@@ -32,7 +32,7 @@ async def list_orders(
     visit: AsVisit, paging: Paging, kind: str = "", state: State = "", scans: bool = False
 ) -> Response:
     """Show orders, newest first."""
-    wanted = order_history.visible(visit.who, kind, state=state, scans=scans)
+    wanted = order_history.visible(visit.person, kind, state=state, scans=scans)
     found = await visit.control.database.read(lambda tx: order_history.page(tx, wanted, paging.limit, paging.offset))
     chosen = {"kind": kind, "state": state, "scans": scans}
     return visit.render("order_list.html", listed=paging.of(*found), kinds=list(order_history.KINDS), **chosen)
@@ -41,14 +41,14 @@ async def list_orders(
 @router.get("/orders/{order_id}")
 async def show_order(visit: AsVisit, order_id: str) -> Response:
     """Show an order while it runs, and its result."""
-    order = await visit.control.database.read(lambda tx: service.get(tx, visit.who, order_id))
+    order = await visit.control.database.read(lambda tx: service.get(tx, visit.person, order_id))
     if order.kind in PAGES:
         return visit.redirect(f"/console/{PAGES[order.kind]}/{order.id}")
 
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
         detail = patch.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
-        return {"row": row, "patch": detail, "left": patch_review.left(tx, [order])}
+        return {"row": row, "patch": detail, "left": patch_review.count_skipped(tx, [order])}
 
     values = await visit.control.database.read(read)
     progress = await read_progress(visit, order) if order.kind == "patch" else None
@@ -59,7 +59,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
 @router.get("/orders/{order_id}/packages.csv")
 async def download_packages(visit: AsVisit, order_id: str) -> Response:
     """Download the packages that a patch has changed, or would change."""
-    found = await api.get_order_as(visit.control, visit.who, order_id, "patch")
+    found = await api.get_order_as(visit.control, visit.person, order_id, "patch")
     rows = [[getattr(change, name) for name in PACKAGE_COLUMNS] for change in found.package_list or ()]
     return csv_file(found.id, PACKAGE_COLUMNS, rows)
 
@@ -67,7 +67,7 @@ async def download_packages(visit: AsVisit, order_id: str) -> Response:
 @router.post("/orders/{order_id}/cancel")
 async def cancel_order(visit: AsVisit, order_id: str) -> Response:
     """Cancel an order."""
-    await api.cancel_order_as(visit.control, visit.who, order_id)
+    await api.cancel_order_as(visit.control, visit.person, order_id)
     return visit.back()
 
 
@@ -76,5 +76,5 @@ async def create_reboot(visit: AsVisit) -> Response:
     """Order a reboot, once however often its form is sent."""
     sent = await visit.request.form()
     request = parse(RebootRequest, dict(sent))
-    order, _ = await api.place_order(visit.control, visit.who, "reboot", request, str(sent.get("key", "")))
+    order, _ = await api.place_order(visit.control, visit.person, "reboot", request, str(sent.get("key", "")))
     return visit.redirect(f"/console/orders/{order.id}")

@@ -71,13 +71,13 @@ async def _read_tail(visit: Visit, order: Operation, stream: Stream) -> Tail:
     sizes = await asyncio.to_thread(outputs_of(visit.control).sizes, order.id, (order.result or {}).get("receipt"))
     offset = max(0, sizes[stream] - TAIL)
     get = api.get_patch_stdout if stream == "stdout" else api.get_patch_stderr
-    answer = await get(order.id, visit.who, visit.control, offset)
+    answer = await get(order.id, visit.person, visit.control, offset)
     pieces = [piece async for piece in answer.body_iterator] if isinstance(answer, StreamingResponse) else []
     text = b"".join(piece for piece in pieces if isinstance(piece, bytes))[-TAIL:].decode(errors="replace")
-    return Tail(stream, as_on_terminal(text), offset > 0)
+    return Tail(stream, to_plain_text(text), offset > 0)
 
 
-def as_on_terminal(text: str) -> str:
+def to_plain_text(text: str) -> str:
     """Drop colors, what a carriage return has overwritten, and the JSON that scripts print for the agent."""
     lines = (line.rstrip("\r").rpartition("\r")[2] for line in _ESCAPES.sub("", text).split("\n"))
     return "\n".join(line for line in lines if not line.startswith(FOR_PROGRAMS))

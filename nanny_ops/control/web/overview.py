@@ -17,7 +17,7 @@ router = make_router()
 async def show_overview(visit: AsVisit) -> Response:
     """Show problems, security updates and recent orders."""
     guests, settings = await all_guests(visit), visit.control.settings
-    found = await shared_read.read(visit, "overview", lambda tx: overview.load(tx, visit.who, settings, visit.now))
+    found = await shared_read.read(visit, "overview", lambda tx: overview.load(tx, visit.person, settings, visit.now))
     return visit.render(
         "overview.html",
         fleet=found,

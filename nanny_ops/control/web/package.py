@@ -21,7 +21,7 @@ Name = Annotated[str, Query(max_length=255)]
 @router.get("/updates")
 async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
     """Show the packages that wait somewhere, security updates first."""
-    pending = await shared_read.read(visit, "updates", lambda tx: store.demand(tx, visit.who.teams))
+    pending = await shared_read.read(visit, "updates", lambda tx: store.count_pending(tx, visit.person.teams))
     found = [row for row in pending if q.strip().casefold() in row.name.casefold() and (row.security or not security)]
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
     unknown = sum(entry.updates == "unknown" for entry in await all_guests(visit))
@@ -30,15 +30,17 @@ async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: b
 
 
 def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
-    active = [agent for agent in agents.page(tx, visit.who.teams, upkeep.EVERY, 0)[0] if agent.status != "revoked"]
+    active = [
+        agent for agent in agents.page(tx, visit.person.teams, upkeep.MAX_ROWS, 0)[0] if agent.status != "revoked"
+    ]
     return sum(found.state == "unknown" for found in upkeep.assess(tx, active, (), (), visit.now).values())
 
 
 @router.get("/updates/package")
 async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
     """Show where one package waits; its name is in the query, since it may contain a slash."""
-    wanted = store.Wanted(name=name, pending=True)
+    wanted = store.PackageFilter(name=name, pending=True)
     found = await visit.control.database.read(
-        lambda tx: service.find(tx, visit.who, wanted, None, paging.limit, paging.offset, visit.now)
+        lambda tx: service.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)
     )
     return visit.render("package.html", name=name, listed=paging.of(found.items, found.total))

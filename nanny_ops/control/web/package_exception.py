@@ -16,14 +16,16 @@ async def add_hold(visit: AsVisit) -> Response:
     sent = await visit.request.form()
     values = {name: str(sent.get(name, "")).strip() for name in FIELDS}
     request = parse(api.NewPackageException, {**values, "scope": "guest" if values["guest_id"] else "host"})
-    held = await api.create_package_exception(request, visit.who, visit.control, Response())
+    held = await api.create_package_exception(request, visit.person, visit.control, Response())
     return visit.back(_notice(held, "held back"))
 
 
 @router.post("/{exception_id}/remove")
 async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
     """End an exception."""
-    return visit.back(_notice(await api.delete_package_exception(exception_id, visit.who, visit.control), "released"))
+    return visit.back(
+        _notice(await api.delete_package_exception(exception_id, visit.person, visit.control), "released")
+    )
 
 
 def _notice(held: PackageException, state: str) -> str:

@@ -27,7 +27,7 @@ __all__ = ["TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"
 
 TEAM_COOKIE = "nanny_team"
 #: Fields of a form: a dry run has a checkbox for each package.
-MOST_FIELDS = 10_000
+MAX_FIELDS = 10_000
 HEADINGS = {400: "Invalid request", 403: "Not allowed", 404: "Not found", 422: "Invalid request"}
 
 
@@ -36,13 +36,13 @@ class Visit:
     """A request of a signed-in person."""
 
     request: Request
-    who: Person
+    person: Person
     control: State
     now: datetime
 
     def render(self, template: str, /, **values: Any) -> HTMLResponse:
         """Return a page; its template also gets ``who`` and ``visit``."""
-        return view.render(self.request, self.who, template, {"visit": self, **values})
+        return view.render(self.request, self.person, template, {"visit": self, **values})
 
     def redirect(self, url: str, notice: str = "") -> Response:
         """Go to a page, which shows the notice once."""
@@ -57,11 +57,11 @@ class Visit:
 
 async def visit_of(request: Request) -> Visit:
     """Identify the person, in the team that they have chosen. Raises Unauthorized, and Forbidden for a forged form."""
-    who, control = await person(request), state_of(request)
-    if (team := request.cookies.get(TEAM_COOKIE, "")) in who.teams:
-        who = who.within(team)
-    request.state.visitor = who
-    return Visit(request, who, control, control.clock())
+    caller, control = await person(request), state_of(request)
+    if (team := request.cookies.get(TEAM_COOKIE, "")) in caller.teams:
+        caller = caller.within(team)
+    request.state.visitor = caller
+    return Visit(request, caller, control, control.clock())
 
 
 AsVisit = Annotated[Visit, Depends(visit_of)]
@@ -100,7 +100,7 @@ async def _prepare(request: Request) -> None:
     if "\0" in request.scope["path"] or b"%00" in request.scope["query_string"]:
         raise BadRequest("The address contains a NUL character; remove it.")
     if request.method == "POST":
-        sent = await request.form(max_fields=MOST_FIELDS, max_part_size=4 * 1024 * 1024)
+        sent = await request.form(max_fields=MAX_FIELDS, max_part_size=4 * 1024 * 1024)
         origin = browser.local_path(str(sent.get("_page", "")), "")
         request.state.origin = origin if origin.startswith(("/console", "/device")) else ""
         for name, value in sent.multi_items():
@@ -109,23 +109,23 @@ async def _prepare(request: Request) -> None:
 
 
 async def _refuse(request: Request, error: NannyError) -> Response:
-    who = getattr(request.state, "visitor", None)
+    person = getattr(request.state, "visitor", None)
     if isinstance(error, Unauthorized) and not isinstance(error, LoginFailed):
         target = view.address_of(request) if request.method == "GET" else request.state.origin
         query = f"?{urlencode({'next': target})}" if target not in {"", browser.HOME_PAGE} else ""
         return RedirectResponse(browser.SIGN_IN_PAGE + query, HTTPStatus.SEE_OTHER)
     # A forged form must not come back filled in, one click from being sent.
-    if request.state.origin and (who is not None or request.scope["path"] == browser.SIGN_IN_PAGE):
+    if request.state.origin and (person is not None or request.scope["path"] == browser.SIGN_IN_PAGE):
         request.state.refused = FormState(await request.form(), error)
-        return _PageAgain(request.state.origin)
+        return _FormRedisplay(request.state.origin)
     status = getattr(error, "operator_status", error.status)
     heading = HEADINGS.get(status) or HTTPStatus(status).phrase.capitalize()
     values = {"heading": heading, "message": error.message, "status": status, "form_page": request.state.origin}
-    page = view.render(request, who, "error.html", values)
+    page = view.render(request, person, "error.html", values)
     return HTMLResponse(page.body, status, error.headers)
 
 
-class _PageAgain(Response):
+class _FormRedisplay(Response):
     """Answers a refused form with the page that it came from."""
 
     def __init__(self, address: str) -> None:

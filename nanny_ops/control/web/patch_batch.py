@@ -27,7 +27,9 @@ RANK = {"running": 0, "failed": 1, "expired": 1}
 @router.get("")
 async def list_batches(visit: AsVisit, paging: Paging) -> Response:
     """Show batches, newest first."""
-    return visit.render("patch_batch_list.html", listed=await api.list_patch_batches(visit.who, visit.control, paging))
+    return visit.render(
+        "patch_batch_list.html", listed=await api.list_patch_batches(visit.person, visit.control, paging)
+    )
 
 
 @router.post("")
@@ -40,7 +42,7 @@ async def create_dry_run(
 ) -> Response:
     """Order a dry run of a host, of the ticked guests, or of all that match the query."""
     if agent_id:
-        agent = await visit.control.database.read(lambda tx: order.get_agent(tx, visit.who, agent_id))
+        agent = await visit.control.database.read(lambda tx: order.get_agent(tx, visit.person, agent_id))
         return await _place(visit, patch_review.of_host(agent))
     ticked = set((await visit.request.form()).getlist("guest"))
     found = guest_search.find(await all_guests(visit, rated=query.needs_updates), query)
@@ -53,19 +55,19 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
     """Show a batch with its packages, and the progress of the order that has been running longest."""
 
     def read(tx: Tx) -> dict[str, Any]:
-        batch = service.visible(tx, visit.who, batch_id)
+        batch = service.visible(tx, visit.person, batch_id)
         orders = sorted(store.orders(tx, batch.id), key=lambda row: RANK.get(row.status, 2))
         shown = service.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
         running = [row for row in orders if row.status == "running"]
         return {
             "batch": shown,
             "skipped": batch.skipped,
-            "may_patch": batch.team_id in visit.who.teams_as("operator"),
+            "may_patch": batch.team_id in visit.person.teams_as("operator"),
             "author": order_history.author_of(tx, batch.created_by),
             "listed": paging.of(order_history.with_names(tx, orders[paging.offset :][: paging.limit]), len(orders)),
             "completed": sum(row.status == "completed" for row in orders),
             "changes": changes(tx, batch.id) if shown.state == "ended" else [],
-            "left": patch_review.left(tx, orders) if shown.state == "ended" else [],
+            "left": patch_review.count_skipped(tx, orders) if shown.state == "ended" else [],
             "watched": min(running, key=lambda row: row.started_at or 0, default=None),
         }
 
@@ -90,9 +92,11 @@ async def review_batch(
     terms = parse(PatchTerms, {"mode": "dry-run", "exclude": names, "security_only": security_only, "protect": protect})
 
     def propose(tx: Tx) -> patch_review.Proposal:
-        batch = service.visible(tx, visit.who, batch_id)
+        batch = service.visible(tx, visit.person, batch_id)
         return (
-            patch_review.as_shown(tx, batch, terms, seen) if step == "apply" else patch_review.repeat(tx, batch, terms)
+            patch_review.to_previewed_patch(tx, batch, terms, seen)
+            if step == "apply"
+            else patch_review.repeat(tx, batch, terms)
         )
 
     return await _place(visit, await visit.control.database.read(propose), key if step == "apply" else "")
@@ -101,16 +105,16 @@ async def review_batch(
 @router.post("/{batch_id}/cancel")
 async def cancel_batch(visit: AsVisit, batch_id: str) -> Response:
     """Cancel the orders that have not ended."""
-    await api.cancel_patch_batch(batch_id, visit.who, visit.control)
+    await api.cancel_patch_batch(batch_id, visit.person, visit.control)
     return visit.back("The open orders are cancelled.")
 
 
 async def _place(visit: Visit, proposal: patch_review.Proposal, key: str = "") -> Response:
     control, settings = visit.control, visit.control.settings
-    terms = patch_option.settled(proposal.request.order, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    terms = patch_option.with_defaults(proposal.request.order, settings.snapshot_keep, settings.snapshot_max_age_hours)
     request = replace(proposal.request, order=terms)
     plan = await agent_query.plan(
-        control, lambda tx: service.plan(tx, visit.who, request, key, visit.now, proposal.picked)
+        control, lambda tx: service.plan(tx, visit.person, request, key, visit.now, proposal.picked)
     )
     if not plan.batch.placed:
         reasons = " ".join(f"{row['name']}: {row['reason']}" for row in plan.batch.skipped[:3])

@@ -35,8 +35,8 @@ LABELS = {
 @router.get("/settings")
 async def show_settings(visit: AsVisit) -> Response:
     """Show the settings by group."""
-    settings = await api.list_settings(visit.who, visit.control)
-    cache = await llm_cache.get_cache_stats(visit.who, visit.control)
+    settings = await api.list_settings(visit.person, visit.control)
+    cache = await llm_cache.get_cache_stats(visit.person, visit.control)
     return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS, labels=LABELS)
 
 
@@ -45,19 +45,19 @@ async def change_settings(visit: AsVisit) -> Response:
     """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
     sent = await texts(visit)
     edited = [name for name in service.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
-    await api.update_settings({name: sent[name].strip() or None for name in edited}, visit.who, visit.control)
+    await api.update_settings({name: sent[name].strip() or None for name in edited}, visit.person, visit.control)
     return visit.back("Settings saved." if edited else "Nothing was changed.")
 
 
 @router.post("/settings/cache")
 async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
     """Switch the model cache on or off."""
-    await llm_cache.toggle_cache(llm_cache.CacheToggle(enabled=enabled), visit.who, visit.control)
+    await llm_cache.toggle_cache(llm_cache.CacheToggle(enabled=enabled), visit.person, visit.control)
     return visit.back(f"Model cache switched {'on' if enabled else 'off'}.")
 
 
 @router.post("/settings/cache/clear")
 async def empty_cache(visit: AsVisit) -> Response:
     """Delete the cached answers."""
-    cleared = await llm_cache.clear_cache(visit.who, visit.control)
+    cleared = await llm_cache.clear_cache(visit.person, visit.control)
     return visit.back(f"Cached answers deleted: {cleared.deleted_entries}.")

@@ -63,11 +63,11 @@ async def show_form(visit: AsVisit) -> Response:
 @router.post("")
 async def add_schedule(visit: AsVisit) -> Response:
     """Show what the form means, or store window and schedule in one transaction."""
-    who, control, sent = visit.who, visit.control, await visit.request.form()
+    person, control, sent = visit.person, visit.control, await visit.request.form()
     fields = await read_record(visit, Fields, *Fields.__annotations__)
-    fields = replace(fields, team_id=who.team_for("operator", "patch", fields.team_id))
+    fields = replace(fields, team_id=person.team_for("operator", "patch", fields.team_id))
     window, request = _window(fields, [day for day in terms.DAYS if day in sent.getlist("days")]), _terms(visit, fields)
-    runs = await window_api.preview_new_window(window, who, control, RUNS)
+    runs = await window_api.preview_new_window(window, person, control, RUNS)
     if sent.get("step") != "add":
         chosen = await control.database.read(
             lambda tx: selection.choose(tx, fields.team_id, request.select, request.exclude, start_stopped=False)
@@ -77,8 +77,8 @@ async def add_schedule(visit: AsVisit) -> Response:
 
     def write(tx: Tx) -> str:
         SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)
-        windows.create(tx, who, window, control.clock())
-        return schedules.create(tx, who, request, control.clock()).id
+        windows.create(tx, person, window, control.clock())
+        return schedules.create(tx, person, request, control.clock()).id
 
     return visit.redirect(f"/console/schedules/{await control.database.write(write)}", "Schedule added.")
 
@@ -104,5 +104,5 @@ def _terms(visit: Visit, fields: Fields) -> ScheduleRequest:
         "team_id": fields.team_id,
     }
     request, settings = parse(ScheduleRequest, values), visit.control.settings
-    policy = patch_option.settled(request.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    policy = patch_option.with_defaults(request.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
     return replace(request, policy=policy)

@@ -24,11 +24,11 @@ Text = Annotated[str, Form()]
 @router.get("/scripts")
 async def show_scripts(visit: AsVisit, paging: Paging) -> Response:
     """List the scripts with who has signed them, and the signing keys."""
-    listed = await api.list_scripts(visit.who, visit.control, paging)
+    listed = await api.list_scripts(visit.person, visit.control, paging)
     signers = await visit.control.database.read(
-        lambda tx: {one.id: _signers(tx, visit, one.id) for one in listed.items}
+        lambda tx: {script.id: _signers(tx, visit, script.id) for script in listed.items}
     )
-    keys = await signing.list_signing_keys(visit.who, visit.control)
+    keys = await signing.list_signing_keys(visit.person, visit.control)
     return visit.render("script_list.html", scripts=listed, signers=signers, keys=keys)
 
 
@@ -41,8 +41,8 @@ async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> 
             raise ValidationFailed("Choose a file or paste the content, not both.", field="file")
         content = _decode(await file.read())
     body = await read_record(visit, api.NewScript, "name", "description", content=content)
-    who, response = visit.who.within(team_id) if team_id else visit.who, Response()
-    added = await api.create_script(body, who, visit.control, response)
+    person, response = visit.person.within(team_id) if team_id else visit.person, Response()
+    added = await api.create_script(body, person, visit.control, response)
     notice = "Script added." if response.status_code == 201 else "This version exists already."
     return visit.redirect(f"/console/scripts/{added.id}", notice)
 
@@ -51,9 +51,9 @@ async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> 
 async def show_script(visit: AsVisit, script_id: str) -> Response:
     """Show a script's content and signatures."""
     script, signers = await visit.control.database.read(
-        lambda tx: (scripts.named(tx, script_id, visit.who.teams), _signers(tx, visit, script_id))
+        lambda tx: (scripts.named(tx, script_id, visit.person.teams), _signers(tx, visit, script_id))
     )
-    keys = await signing.list_signing_keys(visit.who, visit.control)
+    keys = await signing.list_signing_keys(visit.person, visit.control)
     content = script.content.decode(errors="replace")
     return visit.render("script.html", script=script, content=content, signers=signers, keys=keys)
 
@@ -62,7 +62,7 @@ async def show_script(visit: AsVisit, script_id: str) -> Response:
 async def add_signature(visit: AsVisit, script_id: str, signature: Text = "") -> Response:
     """Add a signature that was made elsewhere."""
     body = await read_record(visit, signing.NewSignature, "key_id", signature="".join(signature.split()))
-    await signing.sign_script(script_id, body, visit.who, visit.control, Response())
+    await signing.sign_script(script_id, body, visit.person, visit.control, Response())
     return visit.back("Signature verified and added.")
 
 
@@ -72,20 +72,20 @@ async def add_key(visit: AsVisit, public_key: Text = "") -> Response:
     body = await read_record(
         visit, signing.NewSigningKey, "name", "team_id", public_key="".join(public_key.split()[-1:])
     )
-    await signing.create_signing_key(body, visit.who, visit.control, Response())
+    await signing.create_signing_key(body, visit.person, visit.control, Response())
     return visit.back("Key added.")
 
 
 @router.post("/signing-keys/{key_id}/retire")
 async def retire_key(visit: AsVisit, key_id: str) -> Response:
     """Retire a key permanently."""
-    await signing.retire_signing_key(key_id, visit.who, visit.control)
+    await signing.retire_signing_key(key_id, visit.person, visit.control)
     return visit.back("Key retired.")
 
 
 def _signers(tx: Tx, visit: Visit, script_id: str) -> list[str]:
     with suppress(NotFound):
-        found = signatures.of_script(tx, script_id, visit.who.teams, visit.control.signer.key_id)
+        found = signatures.of_script(tx, script_id, visit.person.teams, visit.control.signer.key_id)
         return [signature.key_id for signature in found.signatures]
     return []
 

@@ -15,7 +15,7 @@ from nanny_ops.control.web.page import AsVisit, make_router
 
 router = make_router()
 #: Results of each kind, and the characters from which a text with a hyphen may be the id of an order.
-SHOWN, SHORTEST_ID = 8, 8
+SHOWN, MIN_ID_LENGTH = 8, 8
 
 
 @dataclass(frozen=True)
@@ -30,8 +30,8 @@ class Hit:
 @router.get("/search.json")
 async def find(visit: AsVisit, q: str = "") -> list[Hit]:
     """Return what matches, an exact name first; without a text, the pages."""
-    text, teams, read = q.strip().casefold()[:200], visit.who.teams, visit.control.database.read
-    pages = [(entry.label, entry.url) for entry in entries_for(visit.who)] + [("Approve an agent", "/device")]
+    text, teams, read = q.strip().casefold()[:200], visit.person.teams, visit.control.database.read
+    pages = [(entry.label, entry.url) for entry in entries_for(visit.person)] + [("Approve an agent", "/device")]
     hits = [Hit(label, "Page", url) for label, url in pages if text in label.casefold()]
     if not text:
         return hits
@@ -42,7 +42,7 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
         hits.append(Hit(short(guest.name), f"{guest.vmid} on {short(guest.node)}", f"/console/guests/{guest.id}"))
     if len(found) > SHOWN:
         hits.append(Hit(f"All {len(found):,} matching guests", "List", f"/console/guests?{urlencode({'q': text})}"))
-    if not hits and "-" in text and len(text) >= SHORTEST_ID:
+    if not hits and "-" in text and len(text) >= MIN_ID_LENGTH:
         orders, _ = await read(lambda tx: operations.page(tx, None, teams, SHOWN, 0, id=text))
         hits += [Hit(order.id, "Order", f"/console/orders/{order.id}") for order in orders]
     return sorted(hits, key=lambda hit: hit.label.casefold() != text)

@@ -58,5 +58,5 @@ async def set_theme(visit: AsVisit, theme: Annotated[Literal["system", "light", 
 @router.post("/scope")
 async def set_scope(visit: AsVisit, scope: Annotated[str, Form()] = "") -> Response:
     """Show one of the person's teams, or all."""
-    browser.set_cookie(visit.request, TEAM_COOKIE, scope if scope in visit.who.team_names else "", YEAR)
+    browser.set_cookie(visit.request, TEAM_COOKIE, scope if scope in visit.person.team_names else "", YEAR)
     return visit.redirect(browser.HOME_PAGE)

@@ -10,17 +10,17 @@ from nanny_ops.control.web.page import Visit
 
 T = TypeVar("T")
 #: Seconds that a result is used at most, since readings of usage do not count as a change.
-KEPT = 2.0
+CACHE_SECONDS = 2.0
 _reads: dict[object, tuple[tuple[int, ...], asyncio.Task[Any]]] = {}
 
 
 async def read(visit: Visit, name: str, load: Callable[[Tx], T]) -> T:
     """Return what ``load`` reads, which may depend on the person's teams only; callers must not change it."""
     loop = asyncio.get_running_loop()
-    key = (loop, id(visit.control), name, frozenset(visit.who.teams))
+    key = (loop, id(visit.control), name, frozenset(visit.person.teams))
     position, _ = await read_changes(visit.control)
     if key not in _reads:
-        loop.call_later(KEPT, _reads.pop, key)
+        loop.call_later(CACHE_SECONDS, _reads.pop, key)
     if key not in _reads or _reads[key][0] != position:
         _reads[key] = position, loop.create_task(visit.control.database.read(load))
     found: T = await asyncio.shield(_reads[key][1])

@@ -15,7 +15,7 @@ router = make_router()
 async def list_storages(visit: AsVisit, paging: Paging) -> Response:
     """Show storages, the fullest first."""
     found = await shared_read.read(
-        visit, "storages", lambda tx: fleet.storages(tx, visit.who, fleet.MOST, 0, StorageFilter(), visit.now)
+        visit, "storages", lambda tx: fleet.storages(tx, visit.person, fleet.MAX_ROWS, 0, StorageFilter(), visit.now)
     )
     rows = sorted(found.items, key=lambda row: -(row["used_fraction"] or 0))
     return visit.render("storage_list.html", listed=paging.of(rows[paging.offset :][: paging.limit], found.total))

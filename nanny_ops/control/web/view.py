@@ -40,7 +40,7 @@ class View:
         self.key = secrets.token_hex(8)
         self.theme = request.cookies.get(THEME_COOKIE, "system")
         self.zone = zone_of(request)
-        self.notice = _take_notice(request)
+        self.notice = _read_notice(request)
         #: The address that shows this page again; the answer to a form has none.
         self.source = address_of(request) if request.method == "GET" else ""
         #: The page that shows an error of one of its forms.
@@ -73,7 +73,7 @@ def set_notice(request: Request, text: str) -> None:
     browser.set_cookie(request, NOTICE_COOKIE, f"{_sign(request, value)}.{value}", 30)
 
 
-def _take_notice(request: Request) -> str:
+def _read_notice(request: Request) -> str:
     if NOTICE_COOKIE not in request.cookies or REFRESH_HEADER in request.headers:
         return ""
     browser.set_cookie(request, NOTICE_COOKIE, "", 0)
@@ -85,12 +85,12 @@ def _sign(request: Request, value: str) -> str:
     return hmac.digest(browser.csrf_token(request).encode(), value.encode(), "sha256").hex()[:32]
 
 
-def render(request: Request, who: Person | None, name: str, values: Mapping[str, Any]) -> HTMLResponse:
+def render(request: Request, person: Person | None, name: str, values: Mapping[str, Any]) -> HTMLResponse:
     """Render a template; the page of a refused form has the status of its error."""
     view = View(request)
     token = _VIEW.set(view)
     try:
-        text = TEMPLATES.get_template(name).render({"who": who, **values})
+        text = TEMPLATES.get_template(name).render({"person": person, **values})
     finally:
         _VIEW.reset(token)
     error = view.form.error

@@ -74,7 +74,7 @@ def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str
     }
     with contextlib.closing(node.client):
         node.client.post("/api/agent-schedule", json={"version": ""}).raise_for_status()
-    ids["offline_id"] = server.in_store(lambda tx: offline_orders.having(tx, agent_id=node.id))[0].id
+    ids["offline_id"] = server.in_store(lambda tx: offline_orders.filter_by(tx, agent_id=node.id))[0].id
     deadline, query = time.monotonic() + START, {"agent_id": node.id, "kind": "drain"}
     while not (drains := person.get("/api/orders", params=query).raise_for_status().json()["items"]):
         assert time.monotonic() < deadline, "the maintenance ordered no drain"

@@ -64,17 +64,17 @@ def test_a_run_is_bounded_and_ends_with_its_keeper(tmp_path: Path) -> None:
     for pid in mine:
         assert b"s3cret" not in Path(f"/proc/{pid}/environ").read_bytes()
         assert str(where).encode() not in Path(f"/proc/{pid}/cmdline").read_bytes() or pid == int(task.name)
-    assert folder.is_kept()
+    assert folder.is_supervised()
     supervisor.launch(folder)  # the second finds that the run is kept
     [first] = [pid for pid in mine if b"playbooks.supervisor" in Path(f"/proc/{pid}/cmdline").read_bytes()]
     os.kill(first, signal.SIGTERM)
-    until(lambda: not folder.is_kept())
-    ending = folder.ending()
+    until(lambda: not folder.is_supervised())
+    ending = folder.read_result()
     assert ending is not None
     assert ending.outcome == RunOutcome.UNKNOWN
     assert "terminated from outside" in ending.reason
     until(lambda: not process_tree.marked(order.run_id))
     supervisor.launch(folder)  # nor does it begin twice
     until(lambda: not process_tree.marked(order.run_id))
-    assert folder.ending() == ending
+    assert folder.read_result() == ending
     assert len(folder.events.read_text().splitlines()) == 2, "a play and a task, once"

@@ -14,7 +14,7 @@ from typer.testing import CliRunner, Result
 from nanny_ops.cli import operator
 from nanny_ops.control.app import open_database
 from nanny_ops.control.store.schema import METADATA
-from nanny_ops.control.store.team_content import STAYING
+from nanny_ops.control.store.team_content import UNMOVED_TABLES
 from nanny_ops.errors import NotFound
 from tests.integration.control import test_tenancy_api as tenancy
 from tests.integration.control.conftest import PASSWORD, Server, enrol_by, make_server, sign_in
@@ -144,7 +144,7 @@ def left_behind(server: Server, agent_id: str, team_id: str) -> list[str]:
     found = []
     try:
         for name, table in METADATA.tables.items():
-            if "team_id" in table.c and name not in STAYING:
+            if "team_id" in table.c and name not in UNMOVED_TABLES:
                 rows = database.read_now(
                     lambda tx, table=table: tx.connection.execute(
                         table.select().where(table.c.team_id == team_id)

@@ -101,7 +101,7 @@ class Plane:
         database.life, database.waiting, database.on_commit = self.life, [], state.bus.wake
         _engines().mount(self.disk, self.home)
         state.sessions, state.streams = Sessions(state.sessions.keyring, database), Streams(database, state.bus)
-        state.clock, state.streams.look_every = self.clock, LOOK
+        state.clock, state.streams.poll_interval = self.clock, LOOK
         if not rested:
             prepare(database)
             database.write_now(lambda tx: signature.adopt(tx, state.signer, self.clock()))

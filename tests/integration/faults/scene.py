@@ -123,7 +123,7 @@ class Scene:
     def is_duplicate(self) -> bool:
         """Tell whether people are told that two machines share the agent's identity."""
         now = micros(self.plane.clock())
-        return bool(self.plane.read(lambda tx: duplicate.some(tx, [self.agent], now)))
+        return bool(self.plane.read(lambda tx: duplicate.get_many(tx, [self.agent], now)))
 
     def settled(self) -> bool:
         """Tell whether every order has ended on both sides and nothing of it is left over."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.event import _row, more
+from nanny_ops.cli.event import _row, format_detail
 
 
 @pytest.mark.parametrize(
@@ -20,7 +20,7 @@ from nanny_ops.cli.event import _row, more
     ],
 )
 def test_a_detail_in_words(detail: dict[str, object], text: str) -> None:
-    assert more(detail) == text
+    assert format_detail(detail) == text
 
 
 def test_a_guest_is_called_by_its_number_and_name() -> None:

@@ -2,19 +2,19 @@
 
 import pytest
 
-from nanny_ops.cli.layout import fitted, fold, lines, natural
+from nanny_ops.cli.layout import fit_widths, fold, lines, natural
 
 TABLE = [["id", "text", "more"], ["x" * 30, "a word " * 20, "m" * 10]]
 
 
 def test_long_texts_are_folded_before_a_column_is_left_out() -> None:
     assert natural(TABLE) == [30, 140, 10]
-    assert fitted(TABLE, 200) == [30, 140, 10]
-    folded = fitted(TABLE, 80)
+    assert fit_widths(TABLE, 200) == [30, 140, 10]
+    folded = fit_widths(TABLE, 80)
     assert (folded[0], folded[2], sum(folded) + 4) == (30, 10, 80)
-    assert fitted(TABLE, 60) == [30, 16, 10]
-    assert fitted(TABLE, 50) == [30, 18]
-    assert fitted(TABLE, 20) == [30]
+    assert fit_widths(TABLE, 60) == [30, 16, 10]
+    assert fit_widths(TABLE, 50) == [30, 18]
+    assert fit_widths(TABLE, 20) == [30]
 
 
 def test_a_row_has_as_many_lines_as_its_tallest_cell() -> None:

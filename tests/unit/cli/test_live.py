@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 import typer
 
-from nanny_ops.cli.live import Followed, Lines, Live, follow
+from nanny_ops.cli.live import FollowedOrder, Lines, Live, follow
 from nanny_ops.client import Client
 from nanny_ops.protocol.progress import Meter
 
@@ -29,7 +29,7 @@ TALE: list[tuple[str, dict[str, Any]]] = [
 
 def live(*names: str, **options: Any) -> tuple[Live, io.StringIO]:
     to = io.StringIO()
-    orders = {f"p{number}": Followed(name, Meter(["script"])) for number, name in enumerate(names or ("web",), 1)}
+    orders = {f"p{number}": FollowedOrder(name, Meter(["script"])) for number, name in enumerate(names or ("web",), 1)}
     return Live(orders, to=to, **{"as_json": False, "on_terminal": False, **options}), to
 
 
@@ -100,7 +100,7 @@ def test_who_leaves_is_told_how_to_come_back_and_how_to_cancel() -> None:
 
     shown, to = live()
     with pytest.raises(typer.Exit) as left:
-        follow(cast("Client", Interrupted()), "patches", "p1", shown, again="AGAIN p1", cancel="CANCEL p1")
+        follow(cast("Client", Interrupted()), "patches", "p1", shown, commands="AGAIN p1", cancel="CANCEL p1")
     assert left.value.exit_code == 130
     lines = to.getvalue().splitlines()
     assert "(it broke)" in lines[1]

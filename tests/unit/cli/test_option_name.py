@@ -4,7 +4,7 @@ import pytest
 import typer.main
 
 from nanny_ops.cli import operator
-from nanny_ops.cli.option_name import as_typed
+from nanny_ops.cli.option_name import with_option_names
 
 
 @pytest.mark.parametrize(
@@ -26,18 +26,21 @@ from nanny_ops.cli.option_name import as_typed
 )
 def test_a_field_becomes_its_option(line: str, field: str, begins: str) -> None:
     command = typer.main.get_command(operator.app)
-    assert as_typed(f"{field}: is wrong.", {"field": field}, line.split(), command) == f"{begins}is wrong."
+    assert with_option_names(f"{field}: is wrong.", {"field": field}, line.split(), command) == f"{begins}is wrong."
 
 
 def test_other_messages_stay() -> None:
     command = typer.main.get_command(operator.app)
-    assert as_typed("'x' is no address.", {"field": "email"}, ["user", "add"], command) == "'x' is no address."
-    assert as_typed("scopes: hm", {}, ["token", "add"], command) == "scopes: hm"
+    assert with_option_names("'x' is no address.", {"field": "email"}, ["user", "add"], command) == "'x' is no address."
+    assert with_option_names("scopes: hm", {}, ["token", "add"], command) == "scopes: hm"
 
 
 def test_a_field_within_a_message_becomes_its_option() -> None:
     command, words = typer.main.get_command(operator.app), ["patch", "run", "--agent", "x"]
     told = "No built-in script supports this target; choose one with script_id."
-    assert as_typed(told, {}, words, command) == "No built-in script supports this target; choose one with --script."
+    assert (
+        with_option_names(told, {}, words, command)
+        == "No built-in script supports this target; choose one with --script."
+    )
     for kept in ("'script_id' is unknown.", "It ended as disk_full: /var/script_id is full."):
-        assert as_typed(kept, {}, words, command) == kept
+        assert with_option_names(kept, {}, words, command) == kept

@@ -10,7 +10,7 @@ from nanny_ops.errors import SettingsError
     "text", ["nginx,curl", "nginx; curl", "nginx\r\ncurl\r\n", '"nginx"\t"curl"', "\ufeffnginx\ncurl\n"]
 )
 def test_a_list_is_read_however_it_was_saved(text: str) -> None:
-    assert choice.words([text, "vim"]) == ["nginx", "curl", "vim"]
+    assert choice.split_values([text, "vim"]) == ["nginx", "curl", "vim"]
 
 
 def test_numbers_and_ranges_are_told_apart() -> None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.cli.patch_view import show_order, summary, why_idle
+from nanny_ops.cli.patch_view import idle_notice, show_order, summary
 from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, Protection
@@ -94,7 +94,7 @@ def test_an_ended_order_that_keeps_its_target_tells_how_to_give_it_free() -> Non
 
 def test_why_an_order_waits_names_the_agent_and_the_way_out() -> None:
     agent = {"hostname": "pve1", "status": "active", "health_status": "offline"}
-    away = why_idle(ORDER, {**agent, "last_seen": stamp(now() - timedelta(minutes=20, seconds=1))})
+    away = idle_notice(ORDER, {**agent, "last_seen": stamp(now() - timedelta(minutes=20, seconds=1))})
     assert "pve1 has not fetched this order yet (offline, last seen 20 min ago)" in away
     assert "nanny-ops patch cancel patch-1" in away
-    assert "never seen" in why_idle(ORDER, {**agent, "last_seen": None})
+    assert "never seen" in idle_notice(ORDER, {**agent, "last_seen": None})

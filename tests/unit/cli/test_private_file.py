@@ -19,7 +19,7 @@ def test_one_program_at_a_time_changes_it(tmp_path: Path) -> None:
     path = tmp_path / "a" / "b"
     private_file.write(path, "x")
     assert (path.read_text(), path.stat().st_mode & 0o777) == ("x", 0o600)
-    with private_file.alone(path):
+    with private_file.locked(path):
         pass
-    with private_file.alone(path):  # it was given back
+    with private_file.locked(path):  # it was given back
         pass

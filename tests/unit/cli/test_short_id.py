@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from nanny_ops.cli import short_id
-from nanny_ops.cli.short_id import completing, match
+from nanny_ops.cli.short_id import match, prefix_callback
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict
 
@@ -39,12 +39,12 @@ def test_only_a_part_is_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
 
     plane = httpx.MockTransport(answer)
     monkeypatch.setattr(short_id, "connect", lambda: Client("http://127.0.0.1:1", "t", transport=plane))
-    assert completing("patches")(ONE) == ONE
+    assert prefix_callback("patches")(ONE) == ONE
     assert asked == []
-    assert completing("patches")("74d1") == ONE
-    assert completing()("patch-74") == ONE
-    assert completing("patches")("patch-9") == "patch-9"  # the control plane says that there is none
-    assert completing("scripts")(["apt:ignore", "apk"]) == [f"{SCRIPTS[0]}:ignore", SCRIPTS[1]]
+    assert prefix_callback("patches")("74d1") == ONE
+    assert prefix_callback()("patch-74") == ONE
+    assert prefix_callback("patches")("patch-9") == "patch-9"  # the control plane says that there is none
+    assert prefix_callback("scripts")(["apt:ignore", "apk"]) == [f"{SCRIPTS[0]}:ignore", SCRIPTS[1]]
     assert asked == ["/api/patches"] * 3 + ["/api/scripts"] * 2
     assert beginnings == {"74d1", "patch-74", "patch-9", "apt", "apk"}
 
@@ -57,4 +57,4 @@ def test_no_more_is_read_than_is_named() -> None:
 
 def test_capitals_are_found() -> None:
     assert [match(typed, [ONE, TWO]) for typed in ("PATCH-74D", "7D", ONE.upper())] == [ONE, TWO, ONE]
-    assert completing("patches")(ONE.upper()) == ONE
+    assert prefix_callback("patches")(ONE.upper()) == ONE

@@ -39,10 +39,10 @@ def client(asked: list[httpx.URL]) -> Iterator[Client]:
 
 def test_a_guest_has_its_name_and_a_host_too(client: Client) -> None:
     places = Places(client, ["lxc:101"])
-    assert places.whole("a1", "lxc:101") == "101 web1 on pve1"
-    assert places.whole("a1", "host") == "pve1"
-    assert places.whole("a2", "lxc:101") == "101 db1 on alone"
-    assert places.whole("gone", "qemu:7") == "7 on gone"
+    assert places.with_host("a1", "lxc:101") == "101 web1 on pve1"
+    assert places.with_host("a1", "host") == "pve1"
+    assert places.with_host("a2", "lxc:101") == "101 db1 on alone"
+    assert places.with_host("gone", "qemu:7") == "7 on gone"
     assert places.of({"agent_id": "a1", "target": "lxc:102"}) == {"where": "102", "host": "pve1"}
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.bus import Bus
-from nanny_ops.control.executor import LEASE, STARTS, Executor, Performer
+from nanny_ops.control.executor import LEASE, STARTS, Executor, JobHandler
 from nanny_ops.control.services import job
 from nanny_ops.control.services.process_metrics import ProcessMetrics
 from nanny_ops.control.store import job as jobs
@@ -38,7 +38,7 @@ async def make(database: Database) -> AsyncIterator[Make]:
 
     def one() -> Executor:
         made.append(
-            Executor(database, SETTINGS, Bus(), ProcessMetrics(), lambda: NOW, None, {"run": Performer(__name__, 2)})
+            Executor(database, SETTINGS, Bus(), ProcessMetrics(), lambda: NOW, None, {"run": JobHandler(__name__, 2)})
         )
         return made[-1]
 

@@ -16,7 +16,7 @@ from sqlalchemy import insert
 from nanny_ops.control.bus import Bus
 from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
-from nanny_ops.control.playbooks.folder import Ending, Folder, Folders
+from nanny_ops.control.playbooks.folder import Folder, Folders, RunResult
 from nanny_ops.control.playbooks.process_tree import MARK
 from nanny_ops.control.services import event as events
 from nanny_ops.control.services import order as orders
@@ -31,7 +31,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.protocol.playbook_run import PlaybookRun, PlaybookRunRequest, RunOutcome
 
 ADMIN = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "admin"})
-OK = Ending(outcome=RunOutcome.OK, reason="", exit_code=0)
+OK = RunResult(outcome=RunOutcome.OK, reason="", exit_code=0)
 pytestmark = [pytest.mark.anyio, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 
 
@@ -237,7 +237,7 @@ async def test_old_runs_go_with_their_folders(site: Site) -> None:
 
 async def test_one_of_two_processes_with_a_data_directory_conducts(site: Site) -> None:
     key = site.place()
-    with site.folders.alone() or pytest.fail("nobody should have it"):
+    with site.folders.try_lock() or pytest.fail("nobody should have it"):
         other = site.runner()
         other.start()
         await asyncio.sleep(0.05)

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Arguments, Filter, Name
-from nanny_ops.control.assistant.tool import Tool, count, minute, some
+from nanny_ops.control.assistant.tool import Tool, count, join_first, minute
 from nanny_ops.control.services import change, rollout_view, schedule_view, window
 from nanny_ops.control.store import assistant as store
 from nanny_ops.control.store import event as events
@@ -22,7 +22,7 @@ from nanny_ops.protocol.rollout import FINAL_STATES
 SEARCHED = 5000
 
 
-class Since(Filter):
+class PeriodFilter(Filter):
     """Selects targets, and a period."""
 
     days: float = Field(default=7, gt=0, le=3650, description="Days to look back")
@@ -34,7 +34,7 @@ class Since(Filter):
     def summarize(self, noun: str, kinds: list[str], *, capped: bool) -> str:
         """Count what was found in the period by kind."""
         period = count(round(self.days * 24, 1), "hour") if self.days < 2 else count(round(self.days, 1), "day")
-        counts = some([f"{number} {kind}" for kind, number in Counter(kinds).most_common()])
+        counts = join_first([f"{number} {kind}" for kind, number in Counter(kinds).most_common()])
         found = (
             f"{count(len(kinds), noun)} in the last {period}: {counts}."
             if kinds
@@ -43,7 +43,7 @@ class Since(Filter):
         return found + (f" Only the fleet's newest {SEARCHED} were searched." if capped else "")
 
 
-class Orders(Since):
+class Orders(PeriodFilter):
     """Selects patches or reboots."""
 
     days: float = Field(default=90, gt=0, le=3650, description="Days to look back")
@@ -53,7 +53,7 @@ class Orders(Since):
     invert: bool = Field(default=False, description="List the targets without a successful order instead")
 
 
-class Tasks(Since):
+class Tasks(PeriodFilter):
     """Selects failed tasks."""
 
     task: Name | None = Field(default=None, description="A type of task, such as vzdump")
@@ -111,14 +111,14 @@ def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:
     return ToolResult(summary=summary, rows=rows, figures={"matching": len(rows)}, sources=["/api/proxmox/tasks"])
 
 
-def recent_events(view: FleetView, args: Since) -> ToolResult:
+def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
     """List what has changed: guests started, stopped, moved or resized, nodes offline, orders ended."""
     targets, start = args.machines(view), args.start(view)
     places = {(target.cluster or target.node, target.key) for target in targets}
-    everything = len(targets) == len(Filter().matching(view))
+    is_whole_fleet = len(targets) == len(Filter().matching(view))
     subjects = [change.subject(team) for team in view.person.teams]
     found, _ = events.page(
-        view.tx, subjects, SEARCHED, 0, about=targets[0].key if len(targets) == 1 and not everything else ""
+        view.tx, subjects, SEARCHED, 0, about=targets[0].key if len(targets) == 1 and not is_whole_fleet else ""
     )
     found, rows = [event for event in found if event.at >= start], []
     for event in found:
@@ -127,14 +127,16 @@ def recent_events(view: FleetView, args: Since) -> ToolResult:
             (record.get("cluster_name") or record.get("node"), record.get("object")),
             record.get("detail", {}),
         )
-        if detail.get("mode") != "dry-run" and (everything or place in places):
-            told = ", ".join(f"{key} {detail[key]}" for key in ("from", "to", "outcome", "reason") if detail.get(key))
+        if detail.get("mode") != "dry-run" and (is_whole_fleet or place in places):
+            details = ", ".join(
+                f"{key} {detail[key]}" for key in ("from", "to", "outcome", "reason") if detail.get(key)
+            )
             rows.append(
                 {
                     "at": minute(event.at / 1e6),
                     "event": event.kind,
                     "name": record.get("name") or place[1],
-                    "detail": told,
+                    "detail": details,
                 }
             )
     summary = args.summarize("event", [str(row["event"]) for row in rows], capped=len(found) == SEARCHED)
@@ -152,7 +154,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
             "name": item.name or item.id,
             "state": item.state,
             "start": item.started_at,
-            "targets": some([f"{number} {state}" for state, number in item.counts.items()]),
+            "targets": join_first([f"{number} {state}" for state, number in item.counts.items()]),
             "reason": item.reason,
         }
         for position, item in enumerate(rollouts)
@@ -175,7 +177,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
         summary += f" The next window to open is {min(starts)[1]}, at {min(starts)[0]}."
     states = [f"{row['name']} ({row['state'].replace('_', ' ')})" for row in rows if row["type"] == "rollout"]
-    summary += f" The latest and the unfinished rollouts: {some(states)}." if states else " There is no rollout."
+    summary += f" The latest and the unfinished rollouts: {join_first(states)}." if states else " There is no rollout."
     return ToolResult(summary=summary, rows=rows, sources=["/api/schedules", "/api/windows", "/api/rollouts"])
 
 

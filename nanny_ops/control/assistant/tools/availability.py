@@ -14,15 +14,15 @@ from nanny_ops.control.assistant.tool import (
     count,
     extend,
     insufficient,
+    join_first,
     listed,
     percent,
-    some,
     tally,
 )
 from nanny_ops.control.store.proxmox import Cluster
 from nanny_ops.protocol.assistant import ToolResult
 
-HA_TROUBLE = frozenset({"error", "fence", "recovery"})
+HA_ERROR_STATES = frozenset({"error", "fence", "recovery"})
 
 
 def votes(nodes: Sequence[Target]) -> int:
@@ -62,10 +62,10 @@ def ha_status(view: FleetView, args: Check) -> ToolResult:
     states = {guest: None if guest.status == "unknown" else guest.body.get("ha_state") for guest in args.guests(view)}
     verdicts: list[Verdict] = [
         (guest, None if state is None else bool(state), {"status": guest.status, "ha_state": state})
-        for guest, state in sorted(states.items(), key=lambda pair: pair[1] not in HA_TROUBLE)
+        for guest, state in sorted(states.items(), key=lambda pair: pair[1] not in HA_ERROR_STATES)
     ]
     result = tally(verdicts, args, "are managed by HA", "are not managed by HA", "no agent reports it", GUESTS)
-    failing = [guest for guest, state in states.items() if state in HA_TROUBLE]
+    failing = [guest for guest, state in states.items() if state in HA_ERROR_STATES]
     return extend(
         result,
         f"In error or recovery: {listed(failing)}." if failing else "None is in an error state." * any(states.values()),
@@ -82,7 +82,7 @@ def ceph_health(view: FleetView, args: Filter) -> ToolResult:
             "osds": ceph.get("osds"),
             "osds_up": ceph.get("osds_up"),
             "used_percent": percent(ceph.get("used"), ceph.get("total")),
-            "checks": some(ceph.get("checks") or []),
+            "checks": join_first(ceph.get("checks") or []),
         }
         for cluster, known in _clusters(view, args)
         if known and (ceph := cluster.body.get("ceph"))
@@ -90,7 +90,7 @@ def ceph_health(view: FleetView, args: Filter) -> ToolResult:
     if not rows:
         return insufficient("no agent reports Ceph; it is not installed, or cannot be read.", CLUSTERS)
     rows.sort(key=lambda row: row["health"] == "HEALTH_OK")
-    states = some([f"{row['health']} in {row['cluster']}" for row in rows])
+    states = join_first([f"{row['health']} in {row['cluster']}" for row in rows])
     figures = {"matching": sum(row["health"] != "HEALTH_OK" for row in rows)}
     return ToolResult(summary=f"Ceph reports {states}.", rows=rows, figures=figures, sources=[CLUSTERS])
 
@@ -112,7 +112,7 @@ def _quorum(view: FleetView, cluster: Cluster, *, known: bool) -> dict[str, Any]
         "votes_online": votes(online),
         "votes_needed": needed,
         "may_fail": sum(votes(online[lost:]) >= needed for lost in range(1, len(online))),
-        "not_online": some([node.name for node in members if not node.is_up]),
+        "not_online": join_first([node.name for node in members if not node.is_up]),
     }
 
 

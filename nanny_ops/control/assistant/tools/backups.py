@@ -7,7 +7,7 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Amount, Check
-from nanny_ops.control.assistant.tool import GUESTS, Tool, Verdict, count, extend, minute, some, tally
+from nanny_ops.control.assistant.tool import GUESTS, Tool, Verdict, count, extend, join_first, minute, tally
 from nanny_ops.protocol.assistant import ToolResult
 
 DAY = 86_400
@@ -59,8 +59,8 @@ def snapshot_age_audit(view: FleetView, args: SnapshotCheck) -> ToolResult:
         old = {name: age for name, age in ages.items() if age is None or age >= args.days}
         rows += [guest.row(snapshot=name, age_days=age and round(age, 1)) for name, age in old.items()]
         verdicts.append((guest, None if snapshots is None else bool(old), {}))
-    what = f"snapshots older than {count(round(args.days, 2), 'day')}" if args.days else "snapshots"
-    result = tally(verdicts, args, f"have {what}", f"have no {what}", "the agent has not read them", GUESTS)
+    subject = f"snapshots older than {count(round(args.days, 2), 'day')}" if args.days else "snapshots"
+    result = tally(verdicts, args, f"have {subject}", f"have no {subject}", "the agent has not read them", GUESTS)
     if args.invert or not rows:
         return result
     rows.sort(key=lambda row: -(row["age_days"] or 0))
@@ -76,7 +76,7 @@ def replication_status(view: FleetView, args: Check) -> ToolResult:
             verdicts.append((guest, None, {}))
         elif jobs:
             errors = [job.get("error") or "failed" for job in jobs if job.get("error") or job.get("fail_count")]
-            values = {"last_sync": minute(min(job.get("last_sync", 0) for job in jobs)), "error": some(errors)}
+            values = {"last_sync": minute(min(job.get("last_sync", 0) for job in jobs)), "error": join_first(errors)}
             verdicts.append((guest, bool(errors), values))
     if not verdicts:
         return ToolResult(summary="No selected guest has a replication job.", sources=[GUESTS])

@@ -10,17 +10,17 @@ from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target, missi
 from nanny_ops.control.assistant.target_filter import Amount, Days, Filter, Names
 from nanny_ops.control.assistant.tool import (
     GUESTS,
-    NAMED,
+    MAX_NAMED,
     NODES,
     STORAGES,
     Tool,
     count,
     gib,
     insufficient,
+    join_first,
     listed,
     percent,
     refs,
-    some,
 )
 from nanny_ops.protocol.assistant import ToolResult
 
@@ -28,7 +28,7 @@ from nanny_ops.protocol.assistant import ToolResult
 ALLOCATABLE = 0.9
 
 
-class Room(Filter):
+class CapacityQuery(Filter):
     """Selects nodes, and optionally the size of a new guest."""
 
     cores: Amount = 0
@@ -50,7 +50,7 @@ class Forecast(Filter):
     days: Days = 7
 
 
-def node_capacity(view: FleetView, args: Room) -> ToolResult:
+def node_capacity(view: FleetView, args: CapacityQuery) -> ToolResult:
     """Show used, free and overcommitted CPU and memory of nodes, and where a new guest fits."""
     nodes, running = args.hosts(view), defaultdict(list)
     for guest in view.targets:
@@ -70,7 +70,7 @@ def node_capacity(view: FleetView, args: Room) -> ToolResult:
     summary = (
         f"{total['free_gib']:g} of {total['memory_gib']:g} GiB of memory are free on {where}. Running guests are "
         f"assigned {total['assigned_gib']:g} GiB, and {total['vcpus']:g} vCPUs on {total['cores']:g} cores. "
-        f"Memory is overcommitted on {some(over) or 'no node'}."
+        f"Memory is overcommitted on {join_first(over) or 'no node'}."
     )
     if args.memory_gib:
         total["fits"], best = sum(row["fits"] for row in rows), max(rows, key=lambda row: row["fits"])
@@ -102,7 +102,7 @@ def storage_pools(view: FleetView, args: StorageFilter) -> ToolResult:
     full, unknown = sum(share >= args.above for share in known.values()), [item for item in shares if item not in known]
     summary = f"{ranked[0].ref} is {known[ranked[0]]:g}% full, with {rows[0]['free_gib']:g} GiB free."
     if len(known) > 1:
-        names = f": {listed(ranked[:full])}" if 1 < full <= NAMED else ""
+        names = f": {listed(ranked[:full])}" if 1 < full <= MAX_NAMED else ""
         summary = f"{summary[:-1]}; {full} of {len(known)} storages {'is' if full == 1 else 'are'} "
         summary += f"at {args.above:g}% or more{names}."
     summary += f" Unknown for {listed(unknown)}." if unknown else ""
@@ -157,7 +157,7 @@ def _storages(view: FleetView, args: StorageFilter | Forecast) -> list[Target]:
     return list({(item.scope, item.ref): item for item in found}.values())
 
 
-def _node_row(node: Target, guests: list[Target], args: Room) -> dict[str, Any]:
+def _node_row(node: Target, guests: list[Target], args: CapacityQuery) -> dict[str, Any]:
     assigned, used = sum(guest.memory for guest in guests), node.usage["mem"] / GIB
     row = node.row(
         memory_gib=round(node.memory, 1), free_gib=round(node.memory - used, 1), assigned_gib=round(assigned, 1)

@@ -24,7 +24,7 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
-from nanny_ops.control.services.supply import normalised
+from nanny_ops.control.services.supply import parse_specifications
 from nanny_ops.control.store import supply as store
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 
@@ -97,7 +97,7 @@ def supply_catalog_search(view: FleetView, args: CatalogSearch) -> ToolResult:
     """Find options of the supply catalog by type, minimum size and maximum price."""
     options, rows = store.of_teams(view.tx, view.person.teams), []
     for option in options:
-        sizes = normalised(option)
+        sizes = parse_specifications(option)
         row: dict[str, Any] = {"id": option.id, "name": option.name, "type": option.type}
         row |= {"cores": sizes.get("cpu_cores"), "memory_gib": sizes.get("memory"), "disk_gib": sizes.get("disk")}
         row |= {"hourly_rate": round(hourly_rate(option), 6), "currency": option.pricing["currency"]}
@@ -121,13 +121,13 @@ def guest_rightsizing(view: FleetView, args: Sizing) -> ToolResult:
             continue
         values: dict[str, Any] = {"cores": guest.cores, "p95_cores": round(need.cores, 2)}
         values |= {"memory_gib": round(guest.memory, 2), "peak_gib": round(need.memory, 2)}
-        if smaller := _smaller(prices, guest, need):
+        if smaller := _smallest_size(prices, guest, need):
             advice.append(smaller)
         verdicts.append((guest, bool(smaller), {**values, "monthly_saving": smaller and smaller.monthly_saving}))
     verdicts.sort(key=lambda verdict: -(verdict[2].get("monthly_saving") or 0))
     advice.sort(key=lambda item: -(item.monthly_saving or 0))
-    why = f"usage history covers less than half of the last {count(args.days, 'day')}"
-    result = tally(verdicts, args, "are oversized", "are not oversized", why, GUEST_HISTORY)
+    reason = f"usage history covers less than half of the last {count(args.days, 'day')}"
+    result = tally(verdicts, args, "are oversized", "are not oversized", reason, GUEST_HISTORY)
     if args.invert:
         return result
     if saving := round(sum(item.monthly_saving or 0 for item in advice), 2):
@@ -181,7 +181,7 @@ def _total(name: str, compute: float, storage: float, hours: float, currency: st
     )
 
 
-def _smaller(prices: PriceList, guest: Target, need: trend.Demand) -> Recommendation | None:
+def _smallest_size(prices: PriceList, guest: Target, need: trend.Demand) -> Recommendation | None:
     """Return the smallest size that covers the demand and the memory in use; disks are never shrunk."""
     cores = round(need.cores * CPU_MARGIN, 4)
     memory = round(max(need.memory, (guest.usage.get("mem") or 0) / GIB) * MEMORY_MARGIN, 4)

@@ -12,16 +12,16 @@ from nanny_ops.control.assistant.price_list import disks_of
 from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
 from nanny_ops.control.assistant.tool import (
     GUESTS,
-    NAMED,
+    MAX_NAMED,
     NODES,
     Tool,
     Verdict,
     count,
+    join_first,
     listed,
     noun_of,
     percent,
     refs,
-    some,
     tally,
 )
 from nanny_ops.protocol.assistant import ToolResult
@@ -78,28 +78,28 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
         found = [target for target in found if storages.intersection(map(str.lower, disks_of(target)))]
     rows = [_row(view, target, args) for target in found]
     if storages:
-        summary = f"With a disk on {some(args.storages)}: {len(found)} of {len(among)} {noun_of(among)}."
+        summary = f"With a disk on {join_first(args.storages)}: {len(found)} of {len(among)} {noun_of(among)}."
     elif len(among) == 1 and args.targets:
         summary = _describe(found[0])
     elif args.status in {"any", "template"}:
         groups = [[target for target in found if bool(target.vmid) == is_guest] for is_guest in (False, True)]
-        summary = " ".join(_census(group) for group in groups if group) or "There are no templates."
+        summary = " ".join(_summarize_counts(group) for group in groups if group) or "There are no templates."
         templates = args.model_copy(update={"status": "template"}).matching(view)
         if uncounted := [target for target in templates if target not in found]:
             summary += f" Not counted: {count(len(uncounted), 'template')}."
     else:
         state = {"running": "up", "stopped": "down", "unknown": "in an unknown state"}[args.status]
         summary = f"{len(found)} of {len(among)} {noun_of(among)} {'is' if len(found) == 1 else 'are'} {state}"
-        summary += f": {listed(found)}." if 0 < len(found) <= NAMED else "."
+        summary += f": {listed(found)}." if 0 < len(found) <= MAX_NAMED else "."
         if args.status != "unknown" and (unknown := [target for target in among if target.status == "unknown"]):
             summary += f" Unknown for {listed(unknown)}: no agent reports them."
     if args.group_by != "none":
         keys = (system_of(view, item) if args.group_by == "system" else getattr(item, args.group_by) for item in found)
         rows = [{args.group_by: key or "unknown", "count": number} for key, number in Counter(keys).most_common()]
-        summary += f" By {args.group_by}: " + some([f"{row[args.group_by]} {row['count']}" for row in rows]) + "."
+        summary += f" By {args.group_by}: " + join_first([f"{row[args.group_by]} {row['count']}" for row in rows]) + "."
     elif args.columns == ["system"]:
         systems = Counter(row["system"] for row in rows).most_common()
-        summary += f" Systems: {some([f'{name} on {number}' for name, number in systems])}."
+        summary += f" Systems: {join_first([f'{name} on {number}' for name, number in systems])}."
     sources = sorted({GUESTS if target.vmid else NODES for target in among})
     figures = {"matching": len(found)}
     return ToolResult(summary=summary, rows=rows, figures=figures, subjects=refs(found), sources=sources)
@@ -126,7 +126,7 @@ def _row(view: FleetView, target: Target, args: Search) -> dict[str, Any]:
     if "size" in args.columns:
         row |= {"cores": target.cores or None, "memory_gib": round(target.memory, 2) or None}
     if "addresses" in args.columns:
-        row["addresses"] = some(addresses_of(target)) or "unknown"
+        row["addresses"] = join_first(addresses_of(target)) or "unknown"
     if "system" in args.columns or args.os:
         row["system"] = system_of(view, target) or "unknown"
     if "tags" in args.columns:
@@ -137,7 +137,7 @@ def _row(view: FleetView, target: Target, args: Search) -> dict[str, Any]:
         devices = [f"{key} {value}" for key, value in sorted(target.body.items()) if re.fullmatch(r"net\d+", key)]
         row["network"] = "; ".join(devices) or "unknown"
     if "disks" in args.columns and target.vmid:
-        row["disks"] = some([f"{size:g} GiB on {name or 'unknown'}" for name, size in disks_of(target).items()])
+        row["disks"] = join_first([f"{size:g} GiB on {name or 'unknown'}" for name, size in disks_of(target).items()])
     return row
 
 
@@ -150,7 +150,7 @@ def _describe(target: Target) -> str:
     return f"{target.name} ({place}) is {state or target.status}{load}."
 
 
-def _census(targets: list[Target]) -> str:
+def _summarize_counts(targets: list[Target]) -> str:
     kinds, noun = Counter(target.kind for target in targets), noun_of(targets).removesuffix("s")
     split = f" ({count(kinds['lxc'], 'container')}, {count(kinds['qemu'], 'VM')})" if len(kinds) > 1 else ""
     states = ", ".join(f"{number} {state}" for state, number in Counter(item.status for item in targets).most_common())

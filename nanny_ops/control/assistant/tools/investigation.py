@@ -8,7 +8,7 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Filter, Name
-from nanny_ops.control.assistant.tool import Tool, count, some
+from nanny_ops.control.assistant.tool import Tool, count, join_first
 from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.services import investigation, order, transcript
 from nanny_ops.control.store import assistant as store
@@ -30,13 +30,13 @@ class Problem(Filter):
     issue: Text
 
 
-class Which(Filter):
+class InvestigationRef(Filter):
     """Names an investigation; by default the newest of the selected targets."""
 
     investigation_id: Name | None = None
 
 
-class Note(Which):
+class Note(InvestigationRef):
     """Names an investigation, and what it should know."""
 
     text: Text
@@ -63,7 +63,7 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
     )
 
 
-def investigation_status(view: FleetView, args: Which) -> ToolResult:
+def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
     """Show how far an investigation is, or its diagnosis and plan."""
     found = _find(view, args)
     target, diagnosis = view.of_order(found.agent_id, found.target), investigation.diagnosis_of(found)
@@ -94,20 +94,22 @@ def tell_investigation(view: FleetView, args: Note) -> ToolResult:
     )
 
 
-def stop_investigation(view: FleetView, args: Which) -> ToolResult:
+def stop_investigation(view: FleetView, args: InvestigationRef) -> ToolResult:
     """Propose to cancel a running investigation."""
     found = _require_open(_find(view, args))
     return _proposal("stop_investigation", found.id, found.team_id, f"Cancel {found.id}", {})
 
 
-def _find(view: FleetView, args: Which) -> Operation:
+def _find(view: FleetView, args: InvestigationRef) -> Operation:
     if args.investigation_id:
         return investigation.get(view.tx, view.person, args.investigation_id)
     targets = set(args.machines(view))
     for row in store.orders_since(view.tx, view.person.teams, "investigation", 0, SEARCHED):
         if view.of_order(row.agent_id, row.target) in targets:
             return investigation.get(view.tx, view.person, row.id)
-    raise NotFound(f"There is no investigation of {some(args.targets) or 'a host or guest'}; say 'investigate NAME'.")
+    raise NotFound(
+        f"There is no investigation of {join_first(args.targets) or 'a host or guest'}; say 'investigate NAME'."
+    )
 
 
 def _require_open(found: Operation) -> Operation:
@@ -139,7 +141,7 @@ def _start(view: FleetView, action: Action, key: str) -> ActionOutcome:
     return ActionOutcome(step_id=action.step_id, status="done", message=f"Started {placed.id}.", ids=[placed.id])
 
 
-def _tell(view: FleetView, action: Action, _key: str) -> ActionOutcome:
+def _send_hint(view: FleetView, action: Action, _key: str) -> ActionOutcome:
     found = _require_open(investigation.get(view.tx, view.person, action.target))
     text = mask_text(plain(" ".join(action.arguments["text"].split())))
     transcript.add_note(view.tx, transcript.load(view.tx, found), text, view.person.id, view.now)
@@ -156,6 +158,6 @@ def _stop(view: FleetView, action: Action, _key: str) -> ActionOutcome:
 TOOLS = (
     Tool(investigation_status, "performance_incident"),
     Tool(start_investigation, "performance_incident", "high", "actions", _start),
-    Tool(tell_investigation, "performance_incident", "low", "actions", _tell),
+    Tool(tell_investigation, "performance_incident", "low", "actions", _send_hint),
     Tool(stop_investigation, "performance_incident", "low", "actions", _stop),
 )

@@ -142,8 +142,8 @@ def idle_guests(view: FleetView, args: Period) -> ToolResult:
         values = {"p95_cores": round(need.cores, 3), "network_kib_s": traffic, "memory_gib": round(guest.memory, 2)}
         verdicts.append((guest, need.cores < IDLE_CORES and (need.network or 0) < IDLE_NETWORK, values))
     period = f"the last {count(args.days, 'day')}"
-    why = f"usage history covers less than half of {period}"
-    return tally(verdicts, args, f"were idle in {period}", f"were in use in {period}", why, GUEST_HISTORY)
+    reason = f"usage history covers less than half of {period}"
+    return tally(verdicts, args, f"were idle in {period}", f"were in use in {period}", reason, GUEST_HISTORY)
 
 
 def metric_anomalies(view: FleetView, args: Recent) -> ToolResult:
@@ -154,9 +154,9 @@ def metric_anomalies(view: FleetView, args: Recent) -> ToolResult:
         worst = _worst_anomaly(target, usable) if usable else {}
         verdicts.append((target, bool(worst) if usable else None, worst))
     verdicts.sort(key=lambda verdict: -verdict[2].get("z_score", 0))
-    what = f"unusual CPU or memory use in the last {count(args.days, 'day')}"
-    why = f"fewer than {trend.MIN_SAMPLES} samples"
-    return tally(verdicts, args, f"show {what}", f"show no {what}", why, GUEST_HISTORY)
+    subject = f"unusual CPU or memory use in the last {count(args.days, 'day')}"
+    reason = f"fewer than {trend.MIN_SAMPLES} samples"
+    return tally(verdicts, args, f"show {subject}", f"show no {subject}", reason, GUEST_HISTORY)
 
 
 def performance_predictor(view: FleetView, args: Resize) -> ToolResult:

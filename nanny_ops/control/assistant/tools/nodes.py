@@ -8,7 +8,7 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Amount, Check, Filter
-from nanny_ops.control.assistant.tool import NODES, Tool, Verdict, count, extend, minute, refs, some, tally
+from nanny_ops.control.assistant.tool import NODES, Tool, Verdict, count, extend, join_first, minute, refs, tally
 from nanny_ops.control.services.agent import health, is_silent
 from nanny_ops.protocol.assistant import ToolResult
 
@@ -45,8 +45,8 @@ def cert_expiry(view: FleetView, args: ExpiryCheck) -> ToolResult:
         values = {"certificate": file, "expires": minute(expires), "days_left": int(left // 1)}
         verdicts.append((node, left <= args.days if ends else None, values))
     verdicts.sort(key=lambda verdict: (verdict[1] is None, verdict[2]["days_left"]))
-    what = f"certificate that ends within {count(args.days, 'day')}"
-    result = tally(verdicts, args, f"have a {what}", f"have no {what}", UNREAD, NODES)
+    subject = f"certificate that ends within {count(args.days, 'day')}"
+    result = tally(verdicts, args, f"have a {subject}", f"have no {subject}", UNREAD, NODES)
     node, known, first = verdicts[0]
     return result if known is None else extend(result, f"The earliest end is {first['expires']}, on {node.ref}.")
 
@@ -57,13 +57,17 @@ def disk_health(view: FleetView, args: Check) -> ToolResult:
     for node in args.hosts(view):
         disks, pools = _current(node).get("disks") or [], _current(node).get("zfs") or []
         rated = [disk for disk in disks if disk.get("health", "") not in {"", "UNKNOWN"}]
-        life = {disk["path"]: disk["wearout"] for disk in disks if disk.get("wearout") is not None}
+        wearout = {disk["path"]: disk["wearout"] for disk in disks if disk.get("wearout") is not None}
         problems = [f"{disk['path']} {disk['health']}" for disk in rated if disk["health"] not in {"PASSED", "OK"}]
-        problems += [f"{path} has {left:g}% of its life left" for path, left in life.items() if left < LOW_LIFE]
+        problems += [f"{path} has {left:g}% of its life left" for path, left in wearout.items() if left < LOW_LIFE]
         problems += [f"{pool['name']} {pool.get('health')}" for pool in pools if pool.get("health") != "ONLINE"]
-        values = {"disks": len(disks), "zfs_pools": len(pools), "life_left_percent": min(life.values(), default=None)}
+        values = {
+            "disks": len(disks),
+            "zfs_pools": len(pools),
+            "life_left_percent": min(wearout.values(), default=None),
+        }
         known = problems or (disks and len(rated) == len(disks))
-        verdicts.append((node, bool(problems) if known else None, {**values, "problems": some(problems)}))
+        verdicts.append((node, bool(problems) if known else None, {**values, "problems": join_first(problems)}))
     yes, no = "have a failing disk or ZFS pool", "have healthy disks and ZFS pools"
     return tally(verdicts, args, yes, no, "not every disk reports a SMART status", NODES)
 
@@ -76,7 +80,7 @@ def service_status(view: FleetView, args: Check) -> ToolResult:
         enabled = [item for item in services if item.get("enabled") == "enabled"]
         dead = [item["name"] for item in enabled if item.get("state") not in {"running", "exited"}]
         dead = [name for name in dead if node.cluster or name != "corosync"]  # it starts only in a cluster
-        verdicts.append((node, bool(dead) if services else None, {"not_running": some(dead)}))
+        verdicts.append((node, bool(dead) if services else None, {"not_running": join_first(dead)}))
     yes, no = "have a Proxmox VE service that does not run", "run all enabled Proxmox VE services"
     return tally(verdicts, args, yes, no, UNREAD, NODES)
 
@@ -109,7 +113,7 @@ def kernel_inventory(view: FleetView, args: Filter) -> ToolResult:
     for column, title in (("proxmox_ve", "Proxmox VE"), ("kernel", "Kernel")):
         counts = Counter(row[column] or "unknown" for row in rows).most_common()
         versions = [f"{version} on {count(number, 'host')}" for version, number in counts]
-        sentences.append(f"{title}: {some(versions)}.")
+        sentences.append(f"{title}: {join_first(versions)}.")
     return ToolResult(summary=" ".join(sentences), rows=rows, subjects=refs(hosts), sources=[NODES])
 
 

@@ -17,7 +17,7 @@ from nanny_ops.control.assistant import free_time, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
-from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, listed, refs, some
+from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.services import patch_batch, preview, rollout, rollout_plan, schedule, window
 from nanny_ops.control.store.rollout import Progress
@@ -33,7 +33,7 @@ from nanny_ops.protocol.window import WindowRequest
 #: Names of targets and packages in the text of an action; its arguments have all.
 PREVIEWED = 20
 #: The least time that a plan must have before a schedule takes its targets.
-SHORTEST = timedelta(minutes=15)
+MIN_DURATION = timedelta(minutes=15)
 
 
 class Patch(Filter):
@@ -93,8 +93,8 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     for target, packages in pending.items():
         scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
         if not (target.is_up and target.agent):
-            why = "no agent on its node" if target.is_up else target.status
-            proposal.left_out += [f"{target.ref} ({why})"] if wanted or not scanned else []
+            reason = "no agent on its node" if target.is_up else target.status
+            proposal.left_out += [f"{target.ref} ({reason})"] if wanted or not scanned else []
         elif not scanned:
             proposal.unscanned.append(target)
         elif wanted:
@@ -102,7 +102,9 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     if proposal.start:
         _set_period(view, proposal, proposal.start, due)
         systems = {target: system_of(view, target).replace(" ", ":") for target in due}
-        proposal.only_whole = {target for target in due if script_for([systems[target]])[0] in preview.WHOLE}
+        proposal.only_whole = {
+            target for target in due if script_for([systems[target]])[0] in preview.FULL_UPGRADE_MANAGERS
+        }
     for targets in _groups(due):
         only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
         _add_plan(view, proposal, _request(targets, only, args), targets)
@@ -112,8 +114,8 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
 def _set_period(view: FleetView, proposal: _Proposal, start: datetime, due: list[Target]) -> None:
     """End a plan's time before a schedule takes its targets. Raises Conflict if that leaves none."""
     first, zone = start.astimezone(UTC), start.tzinfo
-    taken = free_time.first_taken(view, due, first, first + proposal.length) if start > view.now else None
-    if taken and taken.start < first + SHORTEST:
+    taken = free_time.first_conflict(view, due, first, first + proposal.length) if start > view.now else None
+    if taken and taken.start < first + MIN_DURATION:
         period = f"from {taken.start.astimezone(zone):%a %H:%M} to {taken.end.astimezone(zone):%a %H:%M} {zone}"
         raise Conflict(f"The schedule '{taken.schedule}' patches {taken.target} {period}. Name another time.")
     proposal.length = taken.start - first if taken else proposal.length
@@ -142,17 +144,17 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
 
 def _add_plan(view: FleetView, proposal: _Proposal, request: RolloutRequest, targets: list[Target]) -> None:
     try:
-        made = rollout_plan.make(view.tx, request.team_id, request, view.now)
+        result = rollout_plan.make(view.tx, request.team_id, request, view.now)
     except ValidationFailed as error:
         proposal.left_out.append(f"{listed(targets)} ({error.message.rpartition('left out: ')[2].rstrip('.')})")
         return
-    if made.skipped:  # what is refused today must not be patched later without having been shown
-        proposal.left_out += [f"{item.name} ({item.reason.rstrip('.')})" for item in made.skipped]
-        skipped = {(item.target, item.node) for item in made.skipped}
+    if result.skipped:  # what is refused today must not be patched later without having been shown
+        proposal.left_out += [f"{item.name} ({item.reason.rstrip('.')})" for item in result.skipped]
+        skipped = {(item.target, item.node) for item in result.skipped}
         targets = [target for target in targets if (target.order_target, target.node) not in skipped]
-        made = rollout_plan.make(view.tx, request.team_id, replace(request, select=_select(targets)), view.now)
+        result = rollout_plan.make(view.tx, request.team_id, replace(request, select=_select(targets)), view.now)
     progress = Progress("", request.team_id, "", "", "", "waiting")
-    proposal.plans.append((rollout_plan.to_response(view.tx, progress, made, view.now), targets))
+    proposal.plans.append((rollout_plan.to_response(view.tx, progress, result, view.now), targets))
 
 
 def _groups(targets: Sequence[Target]) -> Iterator[list[Target]]:
@@ -161,7 +163,9 @@ def _groups(targets: Sequence[Target]) -> Iterator[list[Target]]:
     for target in targets:
         groups[target.team_id, target.scope if target.vmid else target.is_node].append(target)
     for group in groups.values():
-        yield from (group[start : start + patch_batch.MOST] for start in range(0, len(group), patch_batch.MOST))
+        yield from (
+            group[start : start + patch_batch.MAX_TARGETS] for start in range(0, len(group), patch_batch.MAX_TARGETS)
+        )
 
 
 def _select(targets: Sequence[Target]) -> Select:
@@ -198,7 +202,7 @@ def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
         summary = "Nothing can be patched." if proposal.left_out else "Nothing to patch: no such update is pending."
         result = ToolResult(summary=summary, sources=[UPKEEP])
     result = replace(result, subjects=[*result.subjects, *refs(proposal.unscanned)])
-    return extend(result, f"Left out: {some(proposal.left_out)}." if proposal.left_out else "")
+    return extend(result, f"Left out: {join_first(proposal.left_out)}." if proposal.left_out else "")
 
 
 def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
@@ -243,7 +247,7 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
 
 
 def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Iterator[Action]:
-    request, names = replace(plan.request, plan_hash=plan.hash), some(refs(targets), PREVIEWED)
+    request, names = replace(plan.request, plan_hash=plan.hash), join_first(refs(targets), PREVIEWED)
     oldest = min(item.dry_run_at or "" for item in _planned(plan))[:16].replace("T", " ")
     dry_run = Action(
         step_id=plan.hash,
@@ -251,14 +255,15 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         target=listed(targets),
         preview=f"Dry run, done already (oldest: {oldest} UTC)",
     )
-    what = (
-        some(request.policy.only, PREVIEWED) or f"all packages with {'security ' * request.policy.security_only}updates"
+    subject = (
+        join_first(request.policy.only, PREVIEWED)
+        or f"all packages with {'security ' * request.policy.security_only}updates"
     )
     yield dry_run
     yield Action(
         kind="patch_apply",
         target=dry_run.target,
-        preview=f"Upgrade {what} on {names} {proposal.when}"
+        preview=f"Upgrade {subject} on {names} {proposal.when}"
         + (", rebooting where required" * (request.reboot != "never")),
         risk="medium" if targets[0].vmid and request.reboot == "never" else "high",
         requires_approval=True,
@@ -276,7 +281,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
 def _names(plan: RolloutPlan) -> list[str]:
     """Return the packages that a plan upgrades; none if an order could not name them all."""
     names = sorted({package.name for package in plan.packages() if package.old_version})
-    return names if len(names) <= preview.MOST else []
+    return names if len(names) <= preview.MAX_PACKAGES else []
 
 
 def _scans(targets: Sequence[Target]) -> Iterator[Action]:
@@ -284,7 +289,7 @@ def _scans(targets: Sequence[Target]) -> Iterator[Action]:
         yield Action(
             kind="patch_dry_run",
             target=listed(group),
-            preview=f"Dry run on {some(refs(group), PREVIEWED)} now; it installs nothing",
+            preview=f"Dry run on {join_first(refs(group), PREVIEWED)} now; it installs nothing",
             requires_approval=True,
             success_metric="The pending updates of each target are known.",
             team_id=group[0].team_id,
@@ -299,7 +304,7 @@ def _start_scan(view: FleetView, action: Action, key: str) -> ActionOutcome:
     batch = patch_batch.place(view.tx, patch_batch.plan(view.tx, view.person, request, key, view.now), view.now).batch
     message = f"Started {count(batch.placed, 'dry run')} as {batch.id}; ask again when they have ended."
     if skipped := [f"{item['name']} ({item['reason'].rstrip('.')})" for item in batch.skipped]:
-        message += f" Left out: {some(skipped)}."
+        message += f" Left out: {join_first(skipped)}."
     return ActionOutcome(
         step_id=action.step_id, status="done" if batch.placed else "failed", message=message, ids=[batch.id]
     )
@@ -319,7 +324,7 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     if start and start > view.now:
         # A schedule plans again at its start, and would install whatever is pending by then.
         only = action.arguments.get("packages") or request.policy.only
-        made = _schedule(view, replace(request, policy=replace(request.policy, only=only)), start, length)
+        result = _schedule(view, replace(request, policy=replace(request.policy, only=only)), start, length)
         message = f"Scheduled for {start:%a %Y-%m-%d %H:%M %Z}. See 'nanny-ops schedule show {name}'."
     else:
         if start:
@@ -327,9 +332,9 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
             prepared = rollout.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
             # The end is part of the hash, and only a rollout with a hash is limited to the packages of its plan.
             prepared.order.request["plan_hash"] = prepared.plan.digest()
-        made = rollout.create(view.tx, prepared, view.now).id
-        message = f"Created the rollout. See 'nanny-ops rollout show {made}'."
-    return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[made])
+        result = rollout.create(view.tx, prepared, view.now).id
+        message = f"Created the rollout. See 'nanny-ops rollout show {result}'."
+    return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[result])
 
 
 def _schedule(view: FleetView, request: RolloutRequest, start: datetime, length: timedelta) -> str:

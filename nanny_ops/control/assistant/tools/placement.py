@@ -12,7 +12,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.packing import Layout, pareto_front
 from nanny_ops.control.assistant.price_list import HOURS_PER_MONTH, PriceList, disks_of
 from nanny_ops.control.assistant.target_filter import Amount, Filter, Names
-from nanny_ops.control.assistant.tool import GUESTS, NODES, Tool, count, extend, insufficient, listed, refs, some
+from nanny_ops.control.assistant.tool import GUESTS, NODES, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.availability import votes, votes_needed
 from nanny_ops.control.assistant.tools.capacity import ALLOCATABLE
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
@@ -60,7 +60,7 @@ def node_loss(view: FleetView, args: Loss) -> ToolResult:
     rows.sort(key=lambda row: row["lost_node"] not in critical)
     summary = "Any one node may fail: quorum holds and its guests fit into the memory of the others."
     if critical:
-        summary = f"The loss of {len(critical)} of {count(len(rows), 'node')} ({some(critical)}) "
+        summary = f"The loss of {len(critical)} of {count(len(rows), 'node')} ({join_first(critical)}) "
         summary += "would end quorum or leave guests without room."
     managed, guests = sum(row["under_ha"] for row in rows), sum(row["guests"] for row in rows)
     summary += f" HA would restart {managed} of {count(guests, 'running guest')}."
@@ -155,9 +155,9 @@ def _layouts(view: FleetView, nodes: Sequence[Target], patterns: Sequence[str]) 
 
 
 def _join(results: Sequence[ToolResult], unknown: Sequence[Target]) -> ToolResult:
-    doubt = f"no agent reports the memory of {listed(unknown)}."
+    caveat = f"no agent reports the memory of {listed(unknown)}."
     if not results:
-        return insufficient(doubt, NODES)
+        return insufficient(caveat, NODES)
     joined = replace(
         results[0],
         summary=" ".join(result.summary for result in results),
@@ -166,7 +166,7 @@ def _join(results: Sequence[ToolResult], unknown: Sequence[Target]) -> ToolResul
         recommendations=[item for result in results for item in result.recommendations],
         sources=[NODES, GUESTS],
     )
-    return extend(joined, f"Other clusters are left out: {doubt}" if unknown else "")
+    return extend(joined, f"Other clusters are left out: {caveat}" if unknown else "")
 
 
 def _name(layout: Layout) -> str:

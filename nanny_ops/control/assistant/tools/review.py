@@ -7,7 +7,18 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Days, Filter, Names
-from nanny_ops.control.assistant.tool import GUESTS, NAMED, NODES, UPKEEP, Tool, count, listed, percent, refs, some
+from nanny_ops.control.assistant.tool import (
+    GUESTS,
+    MAX_NAMED,
+    NODES,
+    UPKEEP,
+    Tool,
+    count,
+    join_first,
+    listed,
+    percent,
+    refs,
+)
 from nanny_ops.control.assistant.tools import activity, availability, backups, capacity, inventory, nodes, updates
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.store import assistant as store
@@ -64,7 +75,7 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
         "not running, although set to start at boot": [
             item for item in targets if item.body.get("onboot") and item.status not in {"running", "unknown"}
         ],
-        "HA error": [item for item in targets if item.body.get("ha_state") in availability.HA_TROUBLE],
+        "HA error": [item for item in targets if item.body.get("ha_state") in availability.HA_ERROR_STATES],
         f"CPU, memory or disk at {HIGH_LOAD}% or more": [item for item in targets if _is_loaded(item)],
     }
     rows = [{"check": "state", "finding": f"{listed(found)}: {state}."} for state, found in states.items() if found]
@@ -75,7 +86,7 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
         except NotFound:  # the selection has no node, or no guest
             continue
         if result.figures.get("matching"):
-            names = f" ({some(result.subjects, 3)})" if len(result.subjects) > NAMED else ""
+            names = f" ({join_first(result.subjects, 3)})" if len(result.subjects) > MAX_NAMED else ""
             rows.append({"check": name, "finding": f"{result.summary.partition('. ')[0].rstrip('.')}{names}."})
             subjects += result.subjects
             sources += result.sources

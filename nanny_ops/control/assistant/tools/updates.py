@@ -17,17 +17,17 @@ from nanny_ops.control.assistant.tool import (
     count,
     extend,
     insufficient,
+    join_first,
     listed,
     minute,
     refs,
-    some,
     tally,
 )
 from nanny_ops.control.services import end_of_life as support
 from nanny_ops.control.services import hold
 from nanny_ops.control.store import assistant as store
 from nanny_ops.control.store import package_exception
-from nanny_ops.control.store.package_exception import Tagged
+from nanny_ops.control.store.package_exception import TaggedGuest
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_order import Hold
@@ -130,14 +130,14 @@ def held_packages(view: FleetView, args: Filter) -> ToolResult:
     active = {team: package_exception.active(view.tx, team, micros(view.now)) for team in view.person.teams}
     held: dict[Hold, list[Target]] = defaultdict(list)
     for target in args.machines(view):
-        guest = Tagged(target.id, ";".join(target.tags)) if target.vmid else None
+        guest = TaggedGuest(target.id, ";".join(target.tags)) if target.vmid else None
         for item in hold.of(active[target.team_id], target.agent, guest, target.order_target) if target.agent else ():
             held[item].append(target)
     rows = [
         {"package": item.name, "on": listed(targets), "reason": item.reason, "until": item.expires_at}
         for item, targets in held.items()
     ]
-    names = some(sorted({item.name for item in held})) or "no package"
+    names = join_first(sorted({item.name for item in held})) or "no package"
     summary = f"Package exceptions hold back {names}. Holds of a target's own package manager are not listed."
     subjects = refs(dict.fromkeys(target for targets in held.values() for target in targets))
     return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/package-exceptions"])
@@ -149,11 +149,11 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
     rows = [target.row(**_package_row(package)) for target, packages in found.items() for package in packages]
     limits = "A package is known only where it has had an update."
     if not rows:
-        return insufficient(f"no dry run or patch has reported {some(args.packages)}. {limits}", "/api/packages")
+        return insufficient(f"no dry run or patch has reported {join_first(args.packages)}. {limits}", "/api/packages")
     versions = Counter(f"{row['package']} {row['installed']}" for row in rows)
     named = [f"{version} on {count(number, 'target')}" for version, number in versions.most_common()]
     subjects = refs([target for target, packages in found.items() if packages])
-    summary = f"Installed: {some(named)}. {limits}"
+    summary = f"Installed: {join_first(named)}. {limits}"
     return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/packages"])
 
 
@@ -163,7 +163,10 @@ def reboot_required(view: FleetView, args: Check) -> ToolResult:
     for target in args.machines(view):
         report = view.upkeep[target].kept.body if target in view.upkeep else {}
         needed = report.get("reboot_required")
-        values = {"reason": some(report.get("reboot_why", [])), "services_to_restart": some(report.get("services", []))}
+        values = {
+            "reason": join_first(report.get("reboot_why", [])),
+            "services_to_restart": join_first(report.get("services", [])),
+        }
         verdicts.append((target, needed if needed or is_scanned(view, target) else None, values))
     return tally(verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPKEEP)
 
@@ -189,13 +192,17 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     for target, packages in sorted(found.items(), key=lambda pair: -len(pair[1])):
         known = packages or (is_scanned(view, target) and not (security and target in unmarked))
         verdicts.append((target, bool(packages) if known else None, _target_row(view, target, packages, args)))
-    what = f"pending {'security ' if security else ''}updates" + (f" of {some(args.packages)}" if args.packages else "")
-    why = NO_SCAN + (", or the distribution does not mark security updates" if security and unmarked else "")
-    result = tally(verdicts, args, f"have {what}", f"have no {what}", why, UPKEEP)
+    subject = f"pending {'security ' if security else ''}updates" + (
+        f" of {join_first(args.packages)}" if args.packages else ""
+    )
+    reason = NO_SCAN + (", or the distribution does not mark security updates" if security and unmarked else "")
+    result = tally(verdicts, args, f"have {subject}", f"have no {subject}", reason, UPKEEP)
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
-        doubt = "That may not be its package's name, or its fix may be newer than the dry runs."
-        return replace(result, summary=f"No dry run has ever listed {some(args.packages)}. {doubt} {result.summary}")
+        caveat = "That may not be its package's name, or its fix may be newer than the dry runs."
+        return replace(
+            result, summary=f"No dry run has ever listed {join_first(args.packages)}. {caveat} {result.summary}"
+        )
     if result.status != "ok":
         return extend(result, "Say 'scan them' to get one.")
     if args.invert or not total:
@@ -211,7 +218,7 @@ def _target_row(view: FleetView, target: Target, packages: Sequence[Package], ar
     return {
         "updates": len(packages),
         "security": sum(bool(package.security) for package in packages),
-        "packages": some(names, 3),
+        "packages": join_first(names, 3),
         "dry_run": minute((looked_at or 0) / 1e6),
     }
 

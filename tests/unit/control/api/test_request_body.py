@@ -140,4 +140,4 @@ async def test_a_body_that_does_not_come_is_given_up() -> None:
         await asyncio.sleep(30)
 
     with pytest.raises(BodyLate, match=r"within 0\.05 seconds"):
-        await read(stuck, None, patience=0.05)
+        await read(stuck, None, timeout=0.05)

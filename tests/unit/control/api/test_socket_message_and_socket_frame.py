@@ -40,7 +40,7 @@ def test_a_stop_overtakes_waiting_messages_and_the_queue_is_bounded(monkeypatch:
     async def flood() -> None:
         inbox = Inbox(connection)
         for kind in ["get_thread_history"] * (QUEUE - 2) + ["user_message", "stop_agent", "user_message"]:
-            inbox.take(json.dumps({"type": kind, "payload": {"text": "a", "run_id": "b"}}))
+            inbox.dispatch(json.dumps({"type": kind, "payload": {"text": "a", "run_id": "b"}}))
         await inbox.finish()
 
     asyncio.run(flood())

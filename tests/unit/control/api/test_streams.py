@@ -151,7 +151,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_no_event(database: Dat
     bus = Bus()
     database.on_commit = bus.wake
     streams = Streams(database, bus)
-    streams.look_every = 0.05
+    streams.poll_interval = 0.05
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -177,7 +177,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_no_event(database: Dat
 
 async def test_what_another_process_wrote_is_told_without_a_wake(database: Database) -> None:
     streams = Streams(database, Bus())
-    streams.look_every = 0.05
+    streams.poll_interval = 0.05
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -192,7 +192,7 @@ async def test_what_another_process_wrote_is_told_without_a_wake(database: Datab
 
 async def test_an_error_that_nobody_foresaw_makes_no_agent_deaf(database: Database) -> None:
     streams = Streams(database, Bus())
-    streams.look_every = 0.05
+    streams.poll_interval = 0.05
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -220,7 +220,7 @@ async def test_an_event_that_one_dialect_cannot_tell_costs_the_others_nothing(da
         return bytes(payload["missing"])
 
     streams = Streams(database, Bus())
-    streams.look_every = 0.05
+    streams.poll_interval = 0.05
     await streams.start()
     odd, plain = streams.open("peer", None, None), streams.open("peer", None, None)
     odd.translate = stumbling

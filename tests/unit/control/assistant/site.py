@@ -104,7 +104,7 @@ class Site:
         return (await self.ask(question)).results.report.markdown
 
     def approve(self, action: Action) -> ActionOutcome:
-        return self.database.write_now(lambda tx: supervisor.carry_out(tx, self.context, action))
+        return self.database.write_now(lambda tx: supervisor.execute_action(tx, self.context, action))
 
     def placed(self, kind: str) -> list[orders.Operation]:
         return self.database.read_now(lambda tx: orders.page(tx, kind, [TEAM], 100, 0)[0])

@@ -9,7 +9,7 @@ def test_the_table_reaches_every_tool_with_arguments_that_it_takes() -> None:
 
 
 def test_only_near_misses_are_corrected() -> None:
-    assert [intent.corrected(word) for word in ("secuirty", "snapshts", "weather")] == [
+    assert [intent.correct_spelling(word) for word in ("secuirty", "snapshts", "weather")] == [
         "security",
         "snapshots",
         "weather",

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.playbooks.folder import Ending, Folder, Folders, Order
+from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult
 from nanny_ops.protocol.playbook_run import RunOutcome
 
 ORDER = Order(run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2)
@@ -27,22 +27,22 @@ def test_everything_in_it_is_its_users_alone(folder: Folder) -> None:
 
 
 def test_a_run_is_begun_once(folder: Folder) -> None:
-    assert not folder.began
-    assert (folder.begin(), folder.begin(), folder.began) == (True, False, True)
+    assert not folder.has_started
+    assert (folder.begin(), folder.begin(), folder.has_started) == (True, False, True)
 
 
 def test_who_keeps_it_is_seen_by_the_lock(folder: Folder) -> None:
-    assert not folder.is_kept()
+    assert not folder.is_supervised()
     with folder.held() as mine, folder.held() as other:
-        assert (mine, other, folder.is_kept()) == (True, False, True)
-    assert not folder.is_kept()
+        assert (mine, other, folder.is_supervised()) == (True, False, True)
+    assert not folder.is_supervised()
 
 
 def test_its_end_leaves_no_inventory_and_no_variables(folder: Folder) -> None:
-    assert folder.ending() is None
-    ending = Ending(outcome=RunOutcome.OK, reason="", exit_code=0, hosts={"pve1": {"ok": 1}})
+    assert folder.read_result() is None
+    ending = RunResult(outcome=RunOutcome.OK, reason="", exit_code=0, hosts={"pve1": {"ok": 1}})
     folder.end(ending)
-    assert folder.ending() == ending
+    assert folder.read_result() == ending
     assert not folder.runner.exists()
 
 
@@ -58,7 +58,7 @@ def test_a_line_that_is_being_written_waits(folder: Folder) -> None:
 def test_a_home_has_one_name_and_one_conductor(tmp_path: Path) -> None:
     folders = Folders(tmp_path / "playbooks")
     assert folders.home == folders.home
-    mine = folders.alone()
+    mine = folders.try_lock()
     assert mine is not None
     with mine:
-        assert folders.alone() is None
+        assert folders.try_lock() is None

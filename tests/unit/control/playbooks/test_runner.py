@@ -61,7 +61,7 @@ def account(complete: bool = True, **hosts: dict[str, int]) -> RunRecorder:
     ],
 )
 def test_the_recap_decides(told: RunRecorder, exit_code: int, outcome: RunOutcome, reason: str) -> None:
-    found: Any = runner.ending(told, exit_code)
+    found: Any = runner.to_result(told, exit_code)
     assert (found.outcome, found.reason, found.exit_code) == (outcome, reason, exit_code)
 
 

@@ -57,8 +57,8 @@ def test_ten_thousand_items_are_no_ten_thousand_events() -> None:
 
 
 def test_events_are_bounded_and_failures_still_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(runner_events, "MOST", 10)
-    monkeypatch.setattr(runner_events, "MOST_BAD", 3)
+    monkeypatch.setattr(runner_events, "MAX_EVENTS", 10)
+    monkeypatch.setattr(runner_events, "MAX_FAILURE_EVENTS", 3)
     found: list[PlaybookEvent] = []
     account = RunRecorder(found.append)
     for _ in range(20):

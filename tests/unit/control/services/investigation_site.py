@@ -79,10 +79,10 @@ class Site:
 
     async def turn(self, key: str, previous: Answer | None = None) -> Answer:
         if previous is None:
-            return await self.investigator.take_turn(AGENT, key, Turn("Debian 12 on pve1", 0))
+            return await self.investigator.run_turn(AGENT, key, Turn("Debian 12 on pve1", 0))
         self.received.append(previous.content)
         results = [{**asdict(item), **self.machine(item.command)} for item in previous.content.commands]
-        return await self.investigator.take_turn(
+        return await self.investigator.run_turn(
             AGENT, key, Turn(json.dumps({"command_results": results}), previous.turn)
         )
 

@@ -88,7 +88,7 @@ def test_what_an_agent_cannot_read_of_proxmox_stands_with_it_until_it_can(enroll
         line = Fact(section="cluster", state=state, privilege="Sys.Audit", reason="no.")  # type: ignore[arg-type]
         report = InventoryReport(at=stamp(at), node=UNNAMED, facts=[line])
         enrolled.write_now(lambda tx: inventory.ingest(tx, who, report, {}, at))
-        one = enrolled.read_now(lambda tx: agents.some(tx, ["agent-1"]))["agent-1"]
+        one = enrolled.read_now(lambda tx: agents.get_many(tx, ["agent-1"]))["agent-1"]
         return enrolled.read_now(lambda tx: service.unread(tx, [one]))
 
     told = UnreadSection(section="cluster", state="forbidden", privilege="Sys.Audit", reason="no.")

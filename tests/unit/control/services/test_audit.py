@@ -96,7 +96,7 @@ def test_the_life_of_an_order(database: Database, now: datetime) -> None:
     asked = PatchRequest(agent_id=agent_id, mode="dry-run", script_id=own.id, script_args="--password hunter2")
     one, _ = database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "key", now))
     database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "key", now))
-    database.write_now(lambda tx: script.fetched(tx, own.id, HostAgent(agent_id, teams.DEFAULT, "pve1"), now))
+    database.write_now(lambda tx: script.get_for_download(tx, own.id, HostAgent(agent_id, teams.DEFAULT, "pve1"), now))
     database.write_now(lambda tx: orders.cancel(tx, who, one.id, now, "patch"))
     database.write_now(lambda tx: orders.cancel(tx, who, one.id, now, "patch"))
     two, _ = database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "", now))

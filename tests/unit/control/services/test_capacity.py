@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.services import lease
-from nanny_ops.control.services.capacity import LAST, Bounds
+from nanny_ops.control.services.capacity import MAX_DELAY, Bounds
 from nanny_ops.control.services.lease import QUEUE_HOLD
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import inventory, storage
@@ -67,11 +67,11 @@ def test_a_node_and_a_cluster_have_a_bound_and_the_oldest_goes_first(plane: Plan
 
 
 def test_who_is_told_to_wait_asks_again_before_it_loses_its_place(plane: Plane) -> None:
-    assert LAST < QUEUE_HOLD
+    assert MAX_DELAY < QUEUE_HOLD
     for number in range(60):
         said = ask(plane, plane.place(target=f"lxc:{100 + number}"))
         if isinstance(said, Later):
-            assert 0 < said.details["retry_after"] <= LAST
+            assert 0 < said.details["retry_after"] <= MAX_DELAY
 
 
 def test_an_older_one_that_waits_for_its_own_target_or_asks_no_more_stops_nobody(plane: Plane) -> None:

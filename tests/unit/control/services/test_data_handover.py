@@ -80,7 +80,7 @@ class Alone(Site):
 
     def upkeep(self) -> list[UpkeepRow]:
         """Return every target."""
-        return self.database.read_now(lambda tx: upkeep.page(tx, WHO, upkeep.Wanted(), 500, 0, self.now)[0])
+        return self.database.read_now(lambda tx: upkeep.page(tx, WHO, upkeep.TargetFilter(), 500, 0, self.now)[0])
 
     def rows(self) -> list[Guest]:
         """Return every guest's row, those of one number too."""

@@ -120,5 +120,5 @@ def test_a_list_of_what_is_not_there_says_what_there_is(told: Database, now: dat
     with pytest.raises(NotFound, match=r"no cluster 'nope'. There are: none\."):
         guests(cluster="nope")
     with pytest.raises(NotFound, match="nope"):
-        told.read_now(lambda tx: fleet.everything(tx, WHO, "nope", now))
+        told.read_now(lambda tx: fleet.list_for_export(tx, WHO, "nope", now))
     assert guests(node="pve1") == 0

@@ -19,7 +19,7 @@ def guest(created_at: int) -> Guest:
 
 
 def test_each_resolution_looks_back_as_far_as_is_usual(now: datetime) -> None:
-    for resolution, length in history.USUAL.items():
+    for resolution, length in history.DEFAULT_SPANS.items():
         found = history.parse_query(guest(0), resolution, None, None, now)  # type: ignore[arg-type]
         assert (found.until - found.since, found.key) == (length, "lxc/101")
 

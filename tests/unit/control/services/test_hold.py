@@ -17,7 +17,7 @@ from nanny_ops.control.store import inventory
 from nanny_ops.control.store import operation as rows
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package_exception import Held
+from nanny_ops.control.store.package_exception import HeldPackage
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest
@@ -37,7 +37,7 @@ def site(database: Database, now: datetime) -> Database:
     return database
 
 
-def add(site: Database, now: datetime, package: str, **more: Any) -> Held:
+def add(site: Database, now: datetime, package: str, **more: Any) -> HeldPackage:
     asked = ExceptionRequest(package=package, reason=f"because of {package}", **more)
     return site.write_now(lambda tx: exceptions.add(tx, PERSON, asked, now)[0])
 

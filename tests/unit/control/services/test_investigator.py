@@ -50,7 +50,7 @@ async def test_repeated_turns_and_restarts_get_the_same_answer(site: Site) -> No
 
 async def test_two_control_planes_add_a_step_once(site: Site) -> None:
     key, both = site.place(), (site.investigator, replace(site.investigator))
-    first, second = await asyncio.gather(*(plane.take_turn(AGENT, key, Turn("Debian", 0)) for plane in both))
+    first, second = await asyncio.gather(*(plane.run_turn(AGENT, key, Turn("Debian", 0)) for plane in both))
     assert (first, len(site.transcript(key).steps)) == (second, 1)
 
 
@@ -104,4 +104,4 @@ async def test_turns_of_others_are_refused(site: Site) -> None:
     site.write(lambda tx: lease.acknowledge(tx, AGENT, key, Ack(state="running", claim="c"), site.now))
     for who, error in ((PERSON, Fenced), (HostAgent("a2", TEAM, "pve2"), Forbidden), (AGENT, BadRequest)):
         with pytest.raises(error):  # a shell would run a guest's commands on the host
-            await site.investigator.take_turn(who, key, Turn("Debian", 0, uses_shell=True))
+            await site.investigator.run_turn(who, key, Turn("Debian", 0, uses_shell=True))

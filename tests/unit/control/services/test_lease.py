@@ -111,7 +111,7 @@ def test_the_same_claim_gets_the_same_lease_and_another_waits(plane: Plane) -> N
     for claim in ("other", ""):
         waits = plane.ask(placed, claim)
         assert isinstance(waits, LeaseHeld)
-        assert 0 < int(waits.headers["Retry-After"]) <= service.AGAIN_CLAIM
+        assert 0 < int(waits.headers["Retry-After"]) <= service.CLAIM_RETRY
     assert plane.row(placed).claim == "mine"
 
 

@@ -88,7 +88,7 @@ def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: 
     upload = ScriptUpload(name="shout", content="#!/bin/sh\n")
     script, _ = database.write_now(lambda tx: scripts.add(tx, person, upload, now))
     request = OrderRequest(agent_id="a1", vmid=100, script_id=script.id, args=["hello"])
-    [agent] = database.read_now(lambda tx: agents.some(tx, ["a1"])).values()
+    [agent] = database.read_now(lambda tx: agents.get_many(tx, ["a1"])).values()
     with pytest.raises(Conflict, match="does not carry out"):
         database.read_now(lambda tx: kind.draft(tx, person, agent, request, now))
     able = replace(agent, features=["patch"])
@@ -100,7 +100,7 @@ def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: 
     assert (sent.args, sent.timeout_seconds, sent.vmid) == (["hello"], 600, "100")
     assert sent.script_url == f"/api/patches/{script.id}/script"
     assert kind.to_response(placed).spec == draft.spec
-    assert kind.read_result(OrderResult(outcome="ok", output="HELLO"), good=True) == {"output": "HELLO"}
+    assert kind.read_result(OrderResult(outcome="ok", output="HELLO"), succeeded=True) == {"output": "HELLO"}
 
 
 def test_the_search_by_id_knows_every_prefix() -> None:

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
 
 def find(database: Database, vmid: str | int, lxc_id: str = "") -> order_target.Target:
-    [agent] = database.read_now(lambda tx: agents.some(tx, ["a1"])).values()
+    [agent] = database.read_now(lambda tx: agents.get_many(tx, ["a1"])).values()
     return database.read_now(lambda tx: order_target.find(tx, agent, vmid, lxc_id))
 
 

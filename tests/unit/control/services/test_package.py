@@ -14,7 +14,7 @@ from nanny_ops.control.store import package as store
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package import Wanted
+from nanny_ops.control.store.package import PackageFilter
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
@@ -54,11 +54,11 @@ class Results:
         self.database.write_now(write)
 
     def known(self, name: str = "openssl", **wanted: Any) -> list[tuple[str, str, str]]:
-        rows = self.database.read_now(lambda tx: store.sightings(tx, WHO.teams, Wanted(name=name, **wanted)))
+        rows = self.database.read_now(lambda tx: store.list_targets(tx, WHO.teams, PackageFilter(name=name, **wanted)))
         return [(row.target, row.installed, row.candidate) for row in rows]
 
     def below(self, version: str, **wanted: Any) -> list[dict[str, Any]]:
-        asked = Wanted(name="openssl", **wanted)
+        asked = PackageFilter(name="openssl", **wanted)
         return self.database.read_now(lambda tx: service.find(tx, WHO, asked, version, 50, 0, self.now)).items
 
 
@@ -162,4 +162,7 @@ def test_a_revoked_agents_machine_is_not_shown(results: Results) -> None:
 
 def test_another_team_sees_nothing(results: Results) -> None:
     results.end("dry-run", change("1", "2"))
-    assert results.database.read_now(lambda tx: store.sightings(tx, {"team-other"}, Wanted(name="openssl"))) == []
+    assert (
+        results.database.read_now(lambda tx: store.list_targets(tx, {"team-other"}, PackageFilter(name="openssl")))
+        == []
+    )

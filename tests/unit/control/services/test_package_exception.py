@@ -56,7 +56,7 @@ def _guest(vmid: int, tags: str) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def add(site: Database, now: datetime, package: str, **more: Any) -> store.Held:
+def add(site: Database, now: datetime, package: str, **more: Any) -> store.HeldPackage:
     asked = ExceptionRequest(package=package, reason=f"because of {package}", **more)
     return site.write_now(lambda tx: service.add(tx, PERSON, asked, now)[0])
 

@@ -153,7 +153,7 @@ def test_an_agent_that_was_revoked_meanwhile_gets_no_order(site: Database, now: 
 
 
 def test_a_large_batch_is_cancelled_in_steps(site: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "CANCELLED_AT_ONCE", 1)
+    monkeypatch.setattr(service, "CANCEL_BATCH", 1)
     batch, _ = place(site, now)
     number, more = 0, True
     while more:

@@ -68,10 +68,10 @@ def test_a_hook_names_a_script_that_is_there(database: Database, now: datetime) 
     ],
 )
 def test_an_agent_that_does_not_say_it_can_is_not_asked(asked: dict[str, Any], target: str, feature: str) -> None:
-    options.demand(OLD, PatchOptions(), "lxc:100")
-    options.demand(ABLE, PatchOptions(**asked), target)
+    options.require_support(OLD, PatchOptions(), "lxc:100")
+    options.require_support(ABLE, PatchOptions(**asked), target)
     with pytest.raises(Conflict, match="cannot do this") as wrong:
-        options.demand(OLD, PatchOptions(**asked), target)
+        options.require_support(OLD, PatchOptions(**asked), target)
     assert wrong.value.details["features"] == [feature]
 
 

@@ -43,9 +43,9 @@ def test_a_target_whose_dry_run_failed_is_left_out(database: Database, now: date
             patch.add_changes(tx, placed, [PackageChange(name="zlib")])
             patch.add_report(tx, placed, {"left": [{"name": "curl", "why": "held"}]})
         assert [(row.name, row.targets) for row in changes(tx, dry.batch.id)] == [("zlib", 1)]
-        applied = plan(tx, patch_review.as_shown(tx, dry.batch, patch_review.DRY_RUN, 1), now)
+        applied = plan(tx, patch_review.to_previewed_patch(tx, dry.batch, patch_review.DRY_RUN, 1), now)
         assert [(target.name, placed.request["only"]) for target, placed in applied.orders] == [("web1", ["zlib"])]
         assert [row["name"] for row in applied.batch.skipped] == ["web2"]
-        assert patch_review.left(tx, [replace(applied.orders[0][1], result={})]) == [(("curl", "held", ""), 1)]
+        assert patch_review.count_skipped(tx, [replace(applied.orders[0][1], result={})]) == [(("curl", "held", ""), 1)]
 
     database.write_now(check)

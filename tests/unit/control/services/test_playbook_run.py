@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.playbooks.catalogue import Entry
-from nanny_ops.control.playbooks.folder import Ending
+from nanny_ops.control.playbooks.folder import RunResult
 from nanny_ops.control.services import event as events
 from nanny_ops.control.services import order
 from nanny_ops.control.services import playbook_run as service
@@ -33,7 +33,7 @@ NOTE = PlaybookOption(name="note", type="str", required=False)
 ENTRY = Entry(
     Playbook(name="touch", origin="site", description="", changes=True, timeout_seconds=60, options=[NOTE]), Path("/x")
 )
-OK = Ending(outcome=RunOutcome.OK, reason="", exit_code=0, hosts={"pve1": {"ok": 1}})
+OK = RunResult(outcome=RunOutcome.OK, reason="", exit_code=0, hosts={"pve1": {"ok": 1}})
 
 
 def place(database: Database, now: datetime, person: Person = ADMIN, **asked: Any) -> Operation:
@@ -43,7 +43,7 @@ def place(database: Database, now: datetime, person: Person = ADMIN, **asked: An
     return database.write_now(lambda tx: service.place(tx, person, request, ENTRY, digest, home, Settings(), now))[0]
 
 
-def end(database: Database, run: Operation, ending: Ending, now: datetime) -> Operation:
+def end(database: Database, run: Operation, ending: RunResult, now: datetime) -> Operation:
     """Have a run begin and end."""
     database.write_now(lambda tx: service.begin(tx, run.id, now))
     database.write_now(lambda tx: service.end(tx, run.id, ending, now))
@@ -90,7 +90,7 @@ def test_without_a_check_there_is_a_reason_and_it_is_audited(database: Database,
 
 
 def test_what_waits_is_bounded(database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "MOST_WAITING", 1)
+    monkeypatch.setattr(service, "MAX_WAITING", 1)
     place(database, now, check=True)
     with pytest.raises(Conflict, match="already queued"):
         place(database, now, check=True)
@@ -139,7 +139,7 @@ def test_a_run_says_whom_it_leaves_out(database: Database, now: datetime) -> Non
     assert given["all"]["hosts"] == {}
     for _ in range(2):  # begun once more after its process was lost
         database.write_now(lambda tx: service.exclude(tx, run.id, excluded, now))
-    nothing = Ending(outcome=RunOutcome.NOTHING_TO_DO, reason="No host matched.")
+    nothing = RunResult(outcome=RunOutcome.NOTHING_TO_DO, reason="No host matched.")
     shown = KIND.to_response(end(database, run, nothing, now))
     assert shown.excluded == excluded
     assert shown.reason.startswith("No host matched. web1 was left out")

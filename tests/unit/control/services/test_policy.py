@@ -59,8 +59,8 @@ async def test_what_a_fresh_policy_forbids_is_not_placed(
     assert order(database, now) == "host"  # nothing was told yet
     await tell(database, now, **policy)
     with pytest.raises(Conflict, match=reason):
-        order(database, now + service.FRESH)
-    assert order(database, now + service.FRESH + timedelta(seconds=1)) == "host"
+        order(database, now + service.MAX_REPORT_AGE)
+    assert order(database, now + service.MAX_REPORT_AGE + timedelta(seconds=1)) == "host"
     await tell(database, now + timedelta(seconds=1))  # the owner has widened it
     assert order(database, now) == "host"
     assert agent.id == "agent-1"

@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.control.services import package_exception as exceptions
 from nanny_ops.control.services import patch, result
-from nanny_ops.control.services.preview import compared
+from nanny_ops.control.services.preview import find_differences
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
@@ -76,7 +76,7 @@ def test_what_came_otherwise_is_told_with_the_reason(site: Database, now: dateti
 
 def test_what_was_not_shown_is_told_too() -> None:
     gone = PackageChange(name="nginx", old_version="1", action="remove")
-    assert compared([NGINX], [gone]) == [
+    assert find_differences([NGINX], [gone]) == [
         Difference(name="nginx", shown="2", why="not_done"),
         Difference(name="nginx", done="", why="not_shown"),
     ]

@@ -114,8 +114,8 @@ def test_whatever_ran_at_the_acknowledgement_proves_nothing(
     running = Operation("r", "t", AGENT.id, "reboot", "running", "host", asked, "u", 0, 0, 0, started_at=acknowledged)
     read = acknowledged + since
     uptime = before + since  # it runs since before the agent acknowledged
-    assert not service.proves(running, read - uptime)
-    assert not service.proves(replace(running, started_at=None), read)
+    assert not service.confirms_reboot(running, read - uptime)
+    assert not service.confirms_reboot(replace(running, started_at=None), read)
 
 
 def test_the_same_order_with_the_same_key_reboots_once(plane: Plane) -> None:

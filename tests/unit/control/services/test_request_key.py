@@ -27,9 +27,9 @@ def test_a_key_is_a_persons_own_and_is_not_kept_itself() -> None:
 
 def test_another_request_with_the_same_key_is_refused() -> None:
     first = of("user-1", "k")
-    of("user-1", "k").demand_same(first.digest)
+    of("user-1", "k").require_same(first.digest)
     with pytest.raises(Conflict, match="another request"):
-        of("user-1", "k", "y").demand_same(first.digest)
+        of("user-1", "k", "y").require_same(first.digest)
 
 
 def test_a_key_of_one_team_is_none_of_another() -> None:

@@ -101,10 +101,10 @@ def test_the_worse_word_counts(status: str, success: bool, said: str) -> None:
 @pytest.mark.parametrize("changes", [{"timestamp": "2026-01-01T00:00:00Z"}, {}])
 def test_the_moment_of_sending_is_not_essential(now: datetime, changes: dict[str, Any]) -> None:
     held = operation(now)
-    assert service.essence(held, replace(TOLD, **changes)) == service.essence(held, TOLD)
-    assert service.essence(held, replace(TOLD, duration=1)) != service.essence(held, TOLD)
+    assert service.identity_fields(held, replace(TOLD, **changes)) == service.identity_fields(held, TOLD)
+    assert service.identity_fields(held, replace(TOLD, duration=1)) != service.identity_fields(held, TOLD)
     with pytest.raises(OperationMismatch):
-        service.essence(held, replace(TOLD, operation_id="other"))
+        service.identity_fields(held, replace(TOLD, operation_id="other"))
 
 
 def test_a_report_is_kept_and_tells_exceptions_from_exclusions(

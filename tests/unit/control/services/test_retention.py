@@ -19,7 +19,7 @@ from nanny_ops.control.store import retention as store
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store import upkeep
 from nanny_ops.control.store import user as users
-from nanny_ops.control.store.database import DROPPED_AT_ONCE, Database, Tx
+from nanny_ops.control.store.database import DELETE_BATCH, Database, Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.control.store.tables import events as event_table
@@ -51,7 +51,7 @@ def test_old_events_codes_and_tokens_are_dropped(database: Database, now: dateti
 def test_a_mountain_of_old_rows_goes_in_steps(database: Database, now: datetime) -> None:
     old, young = micros(now - timedelta(days=40)), micros(now)
     row = {"team_id": teams.DEFAULT, "topic": "t", "subject": "s", "kind": "k", "payload": {}}
-    due = DROPPED_AT_ONCE + 10
+    due = DELETE_BATCH + 10
     rows = [{**row, "at": old + number} for number in range(due)] + [{**row, "at": young}]
     database.write_now(lambda tx: tx.connection.execute(insert(event_table), rows))
     more = [database.write_now(lambda tx: retention.forget_old(tx, Settings(), now)) for _ in range(2)]

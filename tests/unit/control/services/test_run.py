@@ -21,11 +21,11 @@ def test_a_run_has_no_more_rights_than_its_request_and_its_owner(database: Datab
     order = database.write_now(lambda tx: claim(tx, run))
     database.write_now(lambda tx: tx.connection.execute(teams.insert().values(id="team-b", name="b", created_at=0)))
     database.write_now(lambda tx: users.change(tx, person.id, is_admin=True))
-    asker = database.read_now(lambda tx: service.asker(tx, order))
+    asker = database.read_now(lambda tx: service.get_owner(tx, order))
     assert (list(asker.teams), asker.scopes, asker.is_admin) == ([TEAM], {"read"}, False)
     database.write_now(lambda tx: users.change(tx, person.id, disabled=True))
     with pytest.raises(Forbidden, match="disabled"):
-        database.read_now(lambda tx: service.asker(tx, order))
+        database.read_now(lambda tx: service.get_owner(tx, order))
 
 
 def test_only_the_owner_reads_why_a_run_failed(database: Database) -> None:

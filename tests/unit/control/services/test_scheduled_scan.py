@@ -83,7 +83,7 @@ def test_nothing_is_ordered_in_the_first_minutes_and_one_target_of_an_agent_at_a
 
 def test_what_cannot_be_ordered_is_noted_with_its_reason(site: Site) -> None:
     site.first_hours()
-    rows, _ = site.database.read_now(lambda tx: upkeep.page(tx, PERSON, upkeep.Wanted(), 100, 0, site.now))
+    rows, _ = site.database.read_now(lambda tx: upkeep.page(tx, PERSON, upkeep.TargetFilter(), 100, 0, site.now))
     odd = next(row for row in rows if row.name == "alp")  # it runs a distribution that no script is for
     assert (odd.state, "script" in odd.why) == ("unknown", True)
 

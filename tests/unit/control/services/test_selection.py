@@ -25,7 +25,7 @@ def site(database: Database, now: datetime) -> Database:
     return database
 
 
-def choose(site: Database, wanted: Select, unwanted: Select | None = None, **more: Any) -> service.Chosen:
+def choose(site: Database, wanted: Select, unwanted: Select | None = None, **more: Any) -> service.SelectionResult:
     values = {"start_stopped": False, **more}
     return site.read_now(lambda tx: service.choose(tx, batch_site.TEAM, wanted, unwanted or Select(), **values))
 
@@ -110,7 +110,7 @@ def test_what_is_no_range_is_refused(site: Database, text: str) -> None:
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> None:
-    def choose_all(tx: Tx) -> service.Chosen:
+    def choose_all(tx: Tx) -> service.SelectionResult:
         return service.choose(tx, batch_site.TEAM, Select(updates="any"), Select(os=["alpine"]), start_stopped=False)
 
     before = cost_of(site, choose_all)

@@ -10,7 +10,7 @@ from nanny_ops.control.services import agent as agent_service
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.keyring import SESSION_IDLE, SESSION_LIFE, Keyring
 from nanny_ops.control.services.principal import HostAgent, Person
-from nanny_ops.control.services.session import AT_ONCE, TRUSTED, Sessions, begin, renew
+from nanny_ops.control.services.session import MIN_RECHECK_INTERVAL, RECHECK_INTERVAL, Sessions, begin, renew
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store import user as users
@@ -47,7 +47,9 @@ async def test_a_change_made_by_another_process_counts_within_seconds(database: 
     if notified:
         sessions.recheck()
     with pytest.raises(AgentRevoked):
-        await sessions.resolve(token, at + timedelta(seconds=0.1 + (AT_ONCE if notified else TRUSTED)))
+        await sessions.resolve(
+            token, at + timedelta(seconds=0.1 + (MIN_RECHECK_INTERVAL if notified else RECHECK_INTERVAL))
+        )
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

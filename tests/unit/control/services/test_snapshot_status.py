@@ -28,7 +28,7 @@ def line(state: str = "ok", at: int | None = NOW, reason: str = "") -> Any:
 
 def judged(row: Snapshot, of: Any, told: Any, thing: str = "") -> bool | None:
     lines = {("c", "a", thing): told} if told else {}
-    return LastReadings({"snapshot": lines, "backup": lines}, NOW).get_presence(row, of).there
+    return LastReadings({"snapshot": lines, "backup": lines}, NOW).get_presence(row, of).exists
 
 
 LISTED, EMPTY = {"snapshots": [{"name": "nanny-1"}]}, {"snapshots": list[Any]()}
@@ -56,7 +56,7 @@ def test_until_somebody_looks_its_maker_is_believed_for_some_hours() -> None:
     found = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 60_000_000)}}, NOW).get_presence(
         young, guest(body=EMPTY)
     )
-    assert (found.there, found.age_seconds) == (True, 9)
+    assert (found.exists, found.age_seconds) == (True, 9)
     assert judged(young, guest(body=EMPTY), None) is True
     assert judged(young, guest(body=EMPTY), line(at=NOW + LAG)) is False
     assert judged(ROW, guest(body=EMPTY), None) is None

@@ -16,7 +16,7 @@ from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import selection
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.package import Wanted
+from nanny_ops.control.store.package import PackageFilter
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
@@ -52,12 +52,12 @@ class Results:
             operations.add(tx, done)
             if good:
                 package.remember(tx, done, changes, self.now)
-            service.remember(tx, done, report, self.now, whole=good and package.is_whole(done))
+            service.remember(tx, done, report, self.now, whole=good and package.covers_all_packages(done))
 
         self.database.write_now(write)
 
     def rows(self, who: Person = PERSON, **wanted: Any) -> dict[str, UpkeepRow]:
-        asked = service.Wanted(**wanted)
+        asked = service.TargetFilter(**wanted)
         found, _ = self.database.read_now(lambda tx: service.page(tx, who, asked, 100, 0, self.now))
         return {row.name: row for row in found}
 
@@ -136,7 +136,9 @@ def test_what_only_a_revoked_agent_knew_is_unknown(results: Results) -> None:
         assert row.why.startswith("The agent that scanned it last, on pve1, was revoked")
     known = results.database.read_now(lambda tx: selection.pending(tx, [TEAM]))
     assert ("c1", "lxc:100") not in known, "an order for what has security updates names it as unknown"
-    found = results.database.read_now(lambda tx: package.find(tx, PERSON, Wanted(name="a"), None, 10, 0, results.now))
+    found = results.database.read_now(
+        lambda tx: package.find(tx, PERSON, PackageFilter(name="a"), None, 10, 0, results.now)
+    )
     assert [(one["guest_name"], one["stale"]) for one in found.items] == [("web1", True)], "who asks for it finds it"
 
 

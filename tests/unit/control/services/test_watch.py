@@ -53,7 +53,7 @@ class Site:
 
     def print(self, name: str, offset: int, text: bytes) -> None:
         self.outputs.append(name, "stdout", offset, text)
-        size = self.outputs.settled(name, "stdout")
+        size = self.outputs.stable_size(name, "stdout")
         self.database.write_now(lambda tx: results.report_output(tx, AGENT, name, "stdout", size, self.now))
 
     def deliver(self, name: str, stdout: bytes, **more: Any) -> None:

@@ -27,7 +27,7 @@ async def test_several_are_heard_of_in_one_commit(enrolled: Database) -> None:
     await enrolled.append_all(
         (agents.SEEN, {"agent": "agent-1", "seen": 7}), (agents.SEEN, {"agent": "agent-2", "seen": 8})
     )
-    found = enrolled.read_now(lambda tx: agents.some(tx, ["agent-1", "agent-2", "agent-3"]))
+    found = enrolled.read_now(lambda tx: agents.get_many(tx, ["agent-1", "agent-2", "agent-3"]))
     assert {name: agent.last_seen for name, agent in found.items()} == {"agent-1": 7, "agent-2": 8}
 
 
@@ -58,4 +58,4 @@ async def test_the_writer_outlives_a_value_that_cannot_be_bound(enrolled: Databa
     with pytest.raises((OverflowError, BadRequest)):
         await enrolled.append(agents.SEEN, {"agent": "agent-1", "seen": 2**70})
     await enrolled.append(agents.SEEN, {"agent": "agent-1", "seen": 9})
-    assert enrolled.read_now(lambda tx: agents.some(tx, ["agent-1"]))["agent-1"].last_seen == 9
+    assert enrolled.read_now(lambda tx: agents.get_many(tx, ["agent-1"]))["agent-1"].last_seen == 9

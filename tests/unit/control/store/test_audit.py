@@ -12,7 +12,7 @@ from sqlalchemy.exc import DBAPIError
 
 from nanny_ops.control.store import audit as store
 from nanny_ops.control.store import schema
-from nanny_ops.control.store.audit import BROKEN, NOTHING, Filter, Verdict
+from nanny_ops.control.store.audit import BROKEN, ZERO_HASH, Filter, Verdict
 from nanny_ops.control.store.audit_actor import CALLER, Caller
 from nanny_ops.control.store.database import Database, Tx, sqlite_url
 from nanny_ops.errors import Conflict
@@ -62,7 +62,7 @@ def rows(database: Database) -> list[store.Row]:
 def test_entries_are_sealed_to_each_other(log: Database) -> None:
     found = rows(log)
     assert [row.seq for row in found] == [1, 2, 3, 4, 5]
-    assert [row.prev for row in found] == [NOTHING, *(row.hash for row in found[:-1])]
+    assert [row.prev for row in found] == [ZERO_HASH, *(row.hash for row in found[:-1])]
     assert len({row.hash for row in found}) == 5
     assert verify(log) == Verdict(5, found[-1].hash)
     assert verify(log, after=3) == Verdict(2, found[-1].hash)

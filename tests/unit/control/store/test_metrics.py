@@ -28,7 +28,7 @@ async def test_a_page_has_the_bodies_as_they_came(database: Database, now: datet
         "disk_usage": 1.0, "load_avg_1": 0.1, "body": store.packed(BODY), "received_at": micros(now),
     }  # fmt: skip
     for at in (1, 2, 2):
-        await database.append(store.adding(on_sqlite=database.sqlite), {**reading, "at": at})
+        await database.append(store.insert_statement(on_sqlite=database.sqlite), {**reading, "at": at})
     found, total = await database.read(lambda tx: store.page(tx, "agent-1", [teams.DEFAULT], (None, None), 10, 0))
     assert ([one.at for one in found], total) == ([2, 1], 2)
     assert {one.body for one in found} == {BODY}

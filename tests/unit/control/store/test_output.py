@@ -143,7 +143,7 @@ def test_what_is_settled_never_changes_and_no_character_is_cut(cuts: list[int], 
         for cut in (*sorted(cuts), len(text)):
             outputs.append("op", "stdout", start, text[start:cut])
             start = max(start, min(cut, len(text)))
-            read += read_parts(outputs, None, len(read), outputs.settled("op", "stdout"), size)
+            read += read_parts(outputs, None, len(read), outputs.stable_size("op", "stdout"), size)
         receipt = receive(outputs, text)
         read += read_parts(outputs, receipt, len(read), outputs.sizes("op", receipt)["stdout"], size + 4)
     assert read == masked(text)
@@ -166,7 +166,7 @@ def test_a_line_without_end_is_settled_as_far_as_it_is_certain(tmp_path: Path) -
     outputs = Outputs(tmp_path)
     assert outputs.open("op", None, "stdout") is None
     outputs.append("op", "stdout", 0, b"x" * (LONGEST_LINE + 7))
-    assert outputs.settled("op", "stdout") == 7
+    assert outputs.stable_size("op", "stdout") == 7
     assert outputs.sizes("op") == {"stdout": LONGEST_LINE + 7, "stderr": 0}
 
 

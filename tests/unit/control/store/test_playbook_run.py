@@ -54,7 +54,7 @@ def released(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
 
 def test_released_runs_read_as_before_and_continue(released: Database) -> None:
     schema.upgrade(released)
-    ended = released.read_now(lambda tx: operation.some(tx, [ANSWER["id"]]))[ANSWER["id"]]
+    ended = released.read_now(lambda tx: operation.get_many(tx, [ANSWER["id"]]))[ANSWER["id"]]
     assert asdict(KIND.to_response(ended)) == {**ANSWER, "excluded": {}}
     assert released.read_now(lambda tx: playbook_run.successful(tx, ended.team_id, "greet", 0)) == [ended]
     [running] = released.read_now(lambda tx: playbook_run.open_of(tx, "home-2"))

@@ -16,9 +16,9 @@ KNOWN_BY = frozenset({"agent_id", "operation_id", "order_id", "scope"})
 
 def test_every_table_goes_with_an_agent_or_stays() -> None:
     owned = {name: table for name, table in METADATA.tables.items() if "team_id" in table.c}
-    assert set(owned) >= store.STAYING
+    assert set(owned) >= store.UNMOVED_TABLES
     for name, table in owned.items():
-        if name not in store.STAYING | {"agents", "clusters", "events", "package_exceptions"}:
+        if name not in store.UNMOVED_TABLES | {"agents", "clusters", "events", "package_exceptions"}:
             assert KNOWN_BY & set(table.c.keys()), f"say in team_content whether '{name}' goes with an agent"
 
 

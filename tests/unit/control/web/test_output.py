@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.web.output import TAIL, as_on_terminal
+from nanny_ops.control.web.output import TAIL, to_plain_text
 from tests.console_site import Reporter
 from tests.unit.control.web.conftest import place_patch, sign_in_as
 
@@ -16,7 +16,7 @@ def test_an_operator_gets_the_end_and_a_viewer_nothing(console: TestClient, flee
 
 
 def test_colors_and_overwritten_text_are_dropped() -> None:
-    assert as_on_terminal("5%\r100%\r\n\x1b[1;31mred\x1b[0m") == "100%\nred"
+    assert to_plain_text("5%\r100%\r\n\x1b[1;31mred\x1b[0m") == "100%\nred"
 
 
 def test_the_json_for_the_agent_is_only_in_the_download(console: TestClient, fleet: TestClient) -> None:

@@ -15,7 +15,7 @@ from nanny_ops.control.web.page import Visit
 async def test_a_result_is_shared_within_a_team_until_a_change(
     fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shared_read, "KEPT", 100)
+    monkeypatch.setattr(shared_read, "CACHE_SECONDS", 100)
     control = fleet.app.state.control
 
     async def read(team: str) -> object:

@@ -44,7 +44,9 @@ def test_software_that_no_dry_run_knows_gets_no_all_clear(known: Site) -> None:
 
 def test_a_held_package_names_its_targets(site: Site) -> None:
     assert site.call("held_packages").rows == []
-    held = package_exception.Held("one", TEAM, "group", "service-web", "nginx", "Breaks the shop", site.person.id, 0)
+    held = package_exception.HeldPackage(
+        "one", TEAM, "group", "service-web", "nginx", "Breaks the shop", site.person.id, 0
+    )
     site.database.write_now(lambda tx: package_exception.add(tx, held))
     [row] = site.call("held_packages").rows
     assert (row["package"], row["on"], row["reason"]) == ("nginx", "web1, web2", "Breaks the shop")
