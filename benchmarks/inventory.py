@@ -22,7 +22,7 @@ import msgspec
 from benchmarks._figures import Figure, show
 from benchmarks._plane import BIN, EMAIL, Enrolled, Plane, control_plane, enrol
 from benchmarks.proxmox import Bench, lab
-from nanny_ops.agent.collectors.proxmox import parts
+from nanny_ops.agent.collectors.proxmox import split_report
 
 GUESTS = 1000
 #: Guests of the lab whose facts are multiplied.
@@ -73,7 +73,7 @@ def fill(plane: Plane, agent: Enrolled) -> None:
     whole = {**values, **bodies, "guests": vmids, "usage": [], "facts": []}
     headers = {"Authorization": f"Bearer {agent.token}"}
     with httpx.Client(base_url=plane.url, timeout=60, headers=headers) as http:
-        for part in parts(whole, datetime.now(UTC).isoformat()):
+        for part in split_report(whole, datetime.now(UTC).isoformat()):
             answer = http.post("/api/proxmox/inventory", content=msgspec.json.encode(part))
             if answer.is_error:
                 raise SystemExit(f"the report was not taken: {answer.text[:1000]}")

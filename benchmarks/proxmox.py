@@ -25,7 +25,7 @@ from benchmarks._late import key
 from benchmarks._plane import BIN, END, control_plane, enrol, process
 from benchmarks._process import memory
 from benchmarks.agent_footprint import token_text, wait_until_heard
-from nanny_ops.agent.collectors.proxmox import parts
+from nanny_ops.agent.collectors.proxmox import split_report
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.verbs import ProxmoxAccess, ProxmoxReading, ReadProxmox
@@ -106,7 +106,7 @@ class Bench:
         """Read and write the report; return seconds, CPU seconds, calls and the reading."""
         calls, wall, cpu = self.api.calls, time.perf_counter(), time.process_time()
         found = self._reader.read(ReadProxmox(access=self._access, acknowledged=self._serial))
-        for part in parts(found.values, "2026-01-01T00:00:00Z"):
+        for part in split_report(found.values, "2026-01-01T00:00:00Z"):
             msgspec.json.encode(part)
         self._serial = found.serial
         return time.perf_counter() - wall, time.process_time() - cpu, self.api.calls - calls, found

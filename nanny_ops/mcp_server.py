@@ -97,10 +97,10 @@ class McpServer:
 
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         try:
-            found = await self._call(params.name, params.arguments or {})
+            result = await self._call(params.name, params.arguments or {})
         except NannyError as error:
             return types.CallToolResult(content=[types.TextContent(text=error.message)], is_error=True)
-        return types.CallToolResult(content=[types.TextContent(text=json.dumps(found))], structured_content=found)
+        return types.CallToolResult(content=[types.TextContent(text=json.dumps(result))], structured_content=result)
 
     async def _call(self, name: str, arguments: dict[str, Any]) -> dict[str, Any]:
         if all(tool.read_only for tool in await self._toolbox.tools() if tool.name == name):

@@ -134,7 +134,7 @@ class Gated:
 
 
 class JobContract:
-    """What the daemon's loops rely on holds for every transport and every carrier."""
+    """What the daemon's loops rely on holds for every transport and every launcher."""
 
     def test_a_job_from_beginning_to_end(self, bench: Bench) -> None:
         assert bench.ask(GetJob(job_id="op-1")).phase is JobPhase.ABSENT

@@ -14,7 +14,7 @@ from benchmarks._plane import BIN, EMAIL, START, control_plane, enrol
 from benchmarks.agent_footprint import token_text
 from nanny_ops.errors import MachineError
 from nanny_ops.protocol.diagnosis import Diagnosis
-from nanny_ops.protocol.investigation import DEFAULT_TIMEOUT, LONGEST_TIMEOUT
+from nanny_ops.protocol.investigation import DEFAULT_TIMEOUT, MAX_TIMEOUT
 from tests.machines.tls_door import TlsDoor
 
 Investigator = Callable[[Node, Scenario], contextlib.AbstractContextManager[Callable[[], Diagnosis]]]
@@ -59,7 +59,7 @@ def _investigate(client: httpx.Client, request: dict[str, Any]) -> Diagnosis:
     created = client.post("/api/investigations", json=request)
     if created.is_error:
         raise MachineError(f"The investigation was refused: {created.text[:300]}")
-    record = _poll(client, f"/api/investigations/{created.json()['id']}", "finished_at", LONGEST_TIMEOUT)
+    record = _poll(client, f"/api/investigations/{created.json()['id']}", "finished_at", MAX_TIMEOUT)
     if record["diagnosis"] is None:
         raise MachineError(f"The investigation is {record['status']}: {record['reason']}")
     return msgspec.convert(record["diagnosis"], Diagnosis)

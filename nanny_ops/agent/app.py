@@ -15,7 +15,7 @@ import nanny_ops
 from nanny_ops.agent import lock, offline_schedule, spool
 from nanny_ops.agent import static_token as static_tokens
 from nanny_ops.agent.backoff import STREAM_CAP, STREAM_FIRST, delay
-from nanny_ops.agent.client import Answer, ApiClient, make_tls_context
+from nanny_ops.agent.client import ApiClient, Response, make_tls_context
 from nanny_ops.agent.collectors import COLLECTORS, Collector
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.enrollment import PATH as AUTH_PATH
@@ -30,7 +30,7 @@ from nanny_ops.agent.scheduler import Scheduler, Tick, Ticking
 from nanny_ops.agent.settings import CREDENTIAL_STORE, Settings, static_token
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.static_token import StaticToken
-from nanny_ops.agent.subscription import PROXMOX, Notes
+from nanny_ops.agent.subscription import PROXMOX, StatusFile
 from nanny_ops.agent.trial import ProcessInfo, watch
 from nanny_ops.agent.trust import Trust
 from nanny_ops.agent.watchdog import Heartbeats, feed
@@ -39,7 +39,7 @@ from nanny_ops.errors import IdentityRefused, NannyError, SettingsError, SpoolEr
 from nanny_ops.machine import job_store, pending_start, pinned_keys, policy, readiness
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.machine.procedure import access
-from nanny_ops.machine.proxmox.pmxcfs import CA, is_here
+from nanny_ops.machine.proxmox.pmxcfs import CA, is_local
 from nanny_ops.machine.trusted_keys import read_local
 from nanny_ops.machine.verbs import DescribeHost, HostFacts, LearnKeys, ProxmoxAccess
 from nanny_ops.protocol.clock import now as utc_now
@@ -49,9 +49,9 @@ log = logging.getLogger(__name__)
 WATCH = 5.0
 DAY = 86_400
 #: Seconds without a heartbeat after which a loop counts as stuck; exceeds its longest wait including retries.
-STUCK = 900.0
+STALL_TIMEOUT = 900.0
 #: Watchdog notifications per watchdog interval.
-FEEDS = 4
+PINGS_PER_INTERVAL = 4
 #: The API of the node the agent runs on.
 LOCAL_PVE = "https://127.0.0.1:8006"
 #: Reasons why Proxmox VE is not read.
@@ -61,7 +61,7 @@ UNREADABLE = (
 )
 NO_NODE = "This machine is no node of Proxmox VE, and no other is named by NANNY_AGENT_PVE_URL with a token."
 #: Jitter for waits across a fleet; not used for secrets.
-_spread = random.Random()  # noqa: S311
+_random = random.Random()  # noqa: S311
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,14 +71,14 @@ class Dependencies:
     machine: MachineClient
     now: Callable[[], datetime] = utc_now
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
-    random: Callable[[], float] = _spread.random
+    random: Callable[[], float] = _random.random
     transport: Any = None
     schedule: Callable[[list[Tick]], Ticking] = Scheduler
     open_spool: Callable[..., Spool] = Spool
     #: Sends a state of :mod:`nanny_ops.machine.readiness` to systemd, which expects one every so many seconds.
     notify: Callable[[str], object] = lambda _word: False
     watchdog: float = 0.0
-    pulse: Heartbeats = field(default_factory=Heartbeats)
+    heartbeats: Heartbeats = field(default_factory=Heartbeats)
     process: ProcessInfo = field(default_factory=ProcessInfo)
 
 
@@ -99,10 +99,10 @@ def make_client(settings: Settings, dependencies: Dependencies) -> ApiClient:
     )
 
 
-def anonymous(client: ApiClient) -> Callable[[object], Awaitable[Answer]]:
+def make_anonymous_post(client: ApiClient) -> Callable[[object], Awaitable[Response]]:
     """Return a function that sends unauthenticated enrollment requests."""
 
-    async def post(body: object) -> Answer:
+    async def post(body: object) -> Response:
         return await client.request("POST", AUTH_PATH, body=body, auth=False)
 
     return post
@@ -129,7 +129,7 @@ def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None
         if facts.proxmox:
             log.warning("event=proxmox_unread reason=%r", UNREADABLE)
         return None
-    own_ca = "" if settings.pve_fingerprint or not (facts.proxmox and is_here(url)) else settings.pmxcfs_root / CA
+    own_ca = "" if settings.pve_fingerprint or not (facts.proxmox and is_local(url)) else settings.pmxcfs_root / CA
     return ProxmoxAccess(
         url=url,
         token=settings.pve_token,
@@ -139,18 +139,18 @@ def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None
     )
 
 
-def _open_proxmox_to_jobs(settings: Settings, facts: HostFacts) -> None:
+def _store_proxmox_access(settings: Settings, facts: HostFacts) -> None:
     """Store the Proxmox VE credentials for jobs that this process starts; the helper uses its own settings."""
     if settings.helper_socket:
         return
-    found = proxmox_access(settings, facts) if settings.pve_token else None
+    pve = proxmox_access(settings, facts) if settings.pve_token else None
     try:
-        access.write(settings.state_dir / job_store.FOLDER, access.JobAccess(access=found) if found else None)
+        access.write(settings.state_dir / job_store.FOLDER, access.JobAccess(access=pve) if pve else None)
     except OSError as error:
         log.error("event=job_access_unwritten reason=%r", str(error))
 
 
-async def _start_left_guests(settings: Settings) -> None:
+async def _start_pending_guests(settings: Settings) -> None:
     """Start guests that an order left stopped; the helper does this for its own orders."""
     if settings.helper_socket:
         return
@@ -183,22 +183,22 @@ async def _serve(settings: Settings, dependencies: Dependencies, stop: asyncio.E
         kept = dependencies.open_spool(settings.state_dir / spool.NAME, cap=settings.spool_metrics_cap)
         try:
             facts = await dependencies.machine.do(DescribeHost())
-            _open_proxmox_to_jobs(settings, facts)
-            await _start_left_guests(settings)
+            _store_proxmox_access(settings, facts)
+            await _start_pending_guests(settings)
             dependencies.notify(readiness.READY)
             while not stop.is_set():
-                await _one_identity(settings, dependencies, kept, facts, stop)
+                await _run_session(settings, dependencies, kept, facts, stop)
         finally:
             kept.close()
 
 
-async def _one_identity(
+async def _run_session(
     settings: Settings, dependencies: Dependencies, kept: Spool, facts: HostFacts, stop: asyncio.Event
 ) -> None:
-    static = make_static(settings, dependencies) if static_token(settings) else None
+    static = make_static_token(settings, dependencies) if static_token(settings) else None
     identity: Tokens | StaticToken | None = static
     try:
-        if static is not None and not static.agent_id and not await _identified(static, dependencies, stop):
+        if static is not None and not static.agent_id and not await _await_identification(static, dependencies, stop):
             return
         session = _Session(settings, dependencies, kept, facts, static)
         identity = session.tokens
@@ -213,20 +213,20 @@ async def _one_identity(
             refused,
             action,
         )
-        await _another_identity(identity, dependencies, stop)
+        await _await_new_identity(identity, dependencies, stop)
 
 
-def make_static(settings: Settings, dependencies: Dependencies) -> StaticToken:
+def make_static_token(settings: Settings, dependencies: Dependencies) -> StaticToken:
     """Return the configured static token. Raises SettingsError."""
     return StaticToken(
         lambda: static_token(settings),
-        lambda token: static_tokens.ask(make_client(settings, dependencies), token),
+        lambda token: static_tokens.look_up_agent(make_client(settings, dependencies), token),
         settings.state_dir / static_tokens.NAME,
         dependencies.now,
     )
 
 
-async def _identified(static: StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> bool:
+async def _await_identification(static: StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> bool:
     """Look up the agent of a static token, retrying until answered; return False if stopped. Raises IdentityRefused."""
     attempt = 0
     while not stop.is_set():
@@ -244,14 +244,14 @@ async def _identified(static: StaticToken, dependencies: Dependencies, stop: asy
     return False
 
 
-async def _another_identity(refused: Tokens | StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> None:
+async def _await_new_identity(refused: Tokens | StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> None:
     """Wait, without sending requests, until this machine gets a new identity, possibly under the same name."""
     mark = refused.mark
     while not stop.is_set():
         await first_of(stop.wait(), dependencies.sleep(WATCH))
-        found = refused.peek()
-        if found is not None and found != mark:
-            log.info("event=identity_replaced agent_id=%s", found[0] or "unknown")
+        token = refused.peek()
+        if token is not None and token != mark:
+            log.info("event=identity_replaced agent_id=%s", token[0] or "unknown")
             return
 
 
@@ -267,13 +267,14 @@ class _Session:
         trust = make_trust(settings, dependencies, self._client, rules)
         tokens: Tokens | StaticToken
         if static is None:
-            tokens = Tokens(TokenStore(settings.token_path), anonymous(self._client), dependencies.now, trust.learn)
+            post = make_anonymous_post(self._client)
+            tokens = Tokens(TokenStore(settings.token_path), post, dependencies.now, trust.learn)
         else:
             static.on_response(trust.learn)
             tokens = static
         self._client.tokens = self.tokens = tokens
         trust.refresh = self._refresh
-        access, note = proxmox_access(settings, facts), Notes(settings.state_dir, dependencies.now, PROXMOX).note
+        access, note = proxmox_access(settings, facts), StatusFile(settings.state_dir, dependencies.now, PROXMOX).note
         if access is None:
             note(UNREADABLE if facts.proxmox else NO_NODE)
         context = Context(
@@ -293,20 +294,21 @@ class _Session:
         self._worker = Worker(context, kept)
         self._sender = ReportSender(self._client, kept, now=dependencies.now)
         collectors = [collector(context) for collector in COLLECTORS]
-        self._keeper = offline_schedule.ScheduleKeeper(context, kept, self._worker, settings)
-        self._policy = PolicyWatch(context, settings.policy_file, [self._worker, self._keeper, *collectors])
+        self._schedule = offline_schedule.OfflineScheduler(context, kept, self._worker, settings)
+        self._policy = PolicyWatch(context, settings.policy_file, [self._worker, self._schedule, *collectors])
         self._link = Link(
             self._client,
-            self._policy.ahead_of(self._worker.submit),
+            self._policy.wrap_receiver(self._worker.submit),
             tokens.agent_id,
             sleep=dependencies.sleep,
             random=dependencies.random,
             caught_up=self._worker.resume,
-            alive=dependencies.pulse.expect("link", STUCK),
-            subscribed=Notes(settings.state_dir, dependencies.now).note,
-            asked=lambda about: self._policy.asked(about, self._scheduler.run_now),
+            alive=dependencies.heartbeats.expect("link", STALL_TIMEOUT),
+            subscribed=StatusFile(settings.state_dir, dependencies.now).note,
+            on_question=lambda about: self._policy.on_question(about, self._scheduler.run_now),
         )
-        self._pulse, self._ticked = dependencies.pulse, dependencies.pulse.expect("scheduler", STUCK)
+        self._heartbeats = dependencies.heartbeats
+        self._tick_heartbeat = self._heartbeats.expect("scheduler", STALL_TIMEOUT)
         self._scheduler = dependencies.schedule(self._ticks(settings, collectors))
         log.info("event=started agent_id=%s url=%s version=%s", tokens.agent_id, settings.url, nanny_ops.__version__)
 
@@ -320,7 +322,11 @@ class _Session:
             Tick(name="drain", seconds=PACE, run=self._drain, at_once=False),
             Tick(name="pull", seconds=settings.pull_interval, run=self._link.pull, at_once=False),
             Tick(name="resume", seconds=settings.pull_interval, run=self._resume, at_once=False),
-            Tick(name="schedule", seconds=min(offline_schedule.EVERY, settings.pull_interval), run=self._keeper.tick),
+            Tick(
+                name="schedule",
+                seconds=min(offline_schedule.MAX_INTERVAL, settings.pull_interval),
+                run=self._schedule.tick,
+            ),
             Tick(name="prune", seconds=DAY, run=self._prune),
         ]
 
@@ -338,7 +344,7 @@ class _Session:
 
     async def _drain(self) -> None:
         await self._sender.drain()
-        self._ticked()
+        self._tick_heartbeat()
 
     async def _refresh(self) -> None:
         await self.tokens.renew(await self.tokens.access())
@@ -364,7 +370,7 @@ class _Session:
             self._worker.resume()
             await first_of(stop.wait(), self._client.refused.wait(), *loops)
         finally:
-            self._pulse.rest()
+            self._heartbeats.clear()
             self._scheduler.stop()
             await cancel([*loops, trial])
             self._sender.close()
@@ -379,7 +385,7 @@ async def run_until_signal(settings: Settings, dependencies: Dependencies) -> No
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    feeding = asyncio.create_task(_feed(dependencies), name="watchdog")
+    feeding = asyncio.create_task(_feed_watchdog(dependencies), name="watchdog")
     try:
         await serve(settings, dependencies, stop)
     finally:
@@ -388,6 +394,7 @@ async def run_until_signal(settings: Settings, dependencies: Dependencies) -> No
     log.info("event=stopped")
 
 
-async def _feed(dependencies: Dependencies) -> None:
+async def _feed_watchdog(dependencies: Dependencies) -> None:
     if dependencies.watchdog:
-        await feed(dependencies.pulse, lambda: dependencies.notify(readiness.ALIVE), dependencies.watchdog / FEEDS)
+        interval = dependencies.watchdog / PINGS_PER_INTERVAL
+        await feed(dependencies.heartbeats, lambda: dependencies.notify(readiness.ALIVE), interval)

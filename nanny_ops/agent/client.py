@@ -25,9 +25,9 @@ log = logging.getLogger(__name__)
 Sleep = Callable[[float], Awaitable[None]]
 T = TypeVar("T")
 #: Maximum size of a response in bytes.
-ANSWER_CAP = 8 * 1024 * 1024
+MAX_RESPONSE_BYTES = 8 * 1024 * 1024
 #: Connect, read and write timeouts of one attempt, in seconds.
-CONNECT, PIECE = 10.0, 30.0
+CONNECT, CHUNK_SIZE = 10.0, 30.0
 #: Total timeout of one attempt in seconds; enough to upload 32 MiB over a slow link.
 TRY_DEADLINE = 300.0
 
@@ -55,7 +55,7 @@ class Part:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A successful response."""
 
     status: int
@@ -97,7 +97,7 @@ class ApiClient:
         self._http = httpx.AsyncClient(
             transport=transport,
             verify=context if context is not None else False,
-            timeout=httpx.Timeout(PIECE, connect=CONNECT),
+            timeout=httpx.Timeout(CHUNK_SIZE, connect=CONNECT),
             limits=httpx.Limits(max_connections=8, max_keepalive_connections=4),
             follow_redirects=False,
             trust_env=not loopback,
@@ -132,7 +132,7 @@ class ApiClient:
         auth: bool = True,
         tries: int = backoff.TRIES,
         waits: bool = True,
-    ) -> Answer:
+    ) -> Response:
         """Send one request and return its 2xx response.
 
         ``body`` is sent as JSON, ``parts`` as multipart. Waits and retries after a 429 unless ``waits`` is false.
@@ -152,9 +152,9 @@ class ApiClient:
                 if 200 <= status < 300:
                     if auth:
                         self.heard.set()
-                    return Answer(status, answer)
+                    return Response(status, answer)
                 wait = backoff.retry_after(headers)
-                refusal = self._refusal(method, path, status, answer, wait)
+                refusal = self._to_error(method, path, status, answer, wait)
                 if not backoff.is_retryable(status):
                     raise refusal
                 if status == RateLimited.status and not waits:
@@ -175,7 +175,7 @@ class ApiClient:
         try:
             async with self._open(path, headers) as response:
                 if response.status_code != 200:
-                    raise await self._unopened(path, response)
+                    raise await self._stream_error(path, response)
                 yield response.aiter_bytes()
         except (httpx.HTTPError, httpx.StreamError, ssl.SSLError) as error:
             raise Unreachable(f"GET {path}: {_describe_error(error)}") from error
@@ -190,7 +190,7 @@ class ApiClient:
         try:
             async with self._open(path, headers) as response:
                 if response.status_code not in {200, 206}:
-                    raise await self._unopened(path, response)
+                    raise await self._stream_error(path, response)
                 yield response.status_code, response.aiter_bytes()
         except (httpx.HTTPError, httpx.StreamError, ssl.SSLError) as error:
             raise Unreachable(f"GET {path}: {_describe_error(error)}") from error
@@ -200,16 +200,16 @@ class ApiClient:
         token = await self._token()
         for second in (False, True):
             sent = {"Accept": "text/event-stream", **headers, "Accept-Encoding": "identity", **_bearer(token)}
-            timeout = httpx.Timeout(PIECE, connect=CONNECT, read=SILENCE)
+            timeout = httpx.Timeout(CHUNK_SIZE, connect=CONNECT, read=SILENCE)
             async with self._http.stream("GET", self.resolve(path), headers=sent, timeout=timeout) as response:
                 if response.status_code != 401 or second or self.tokens is None:
                     yield response
                     return
             token = await self._renew(token)
 
-    async def _unopened(self, path: str, response: httpx.Response) -> Rejected | AgentRevoked:
+    async def _stream_error(self, path: str, response: httpx.Response) -> Rejected | AgentRevoked:
         wait = backoff.retry_after(response.headers)
-        return self._refusal("GET", path, response.status_code, await _body(response), wait)
+        return self._to_error("GET", path, response.status_code, await _body(response), wait)
 
     async def _renew(self, stale: str) -> str:
         if self.tokens is None:
@@ -233,13 +233,13 @@ class ApiClient:
         self, method: str, url: str, content: bytes | None, parts: list[Part] | None, *, auth: bool
     ) -> tuple[int, Mapping[str, str], bytes]:
         token = await self._token() if auth else ""
-        got = await self._once(method, url, content, parts, token)
+        got = await self._send_once(method, url, content, parts, token)
         if got[0] == 401 and auth and self.tokens is not None:
             token = await self._renew(token)
-            got = await self._once(method, url, content, parts, token)
+            got = await self._send_once(method, url, content, parts, token)
         return got
 
-    async def _once(
+    async def _send_once(
         self, method: str, url: str, content: bytes | None, parts: list[Part] | None, token: str
     ) -> tuple[int, Mapping[str, str], bytes]:
         headers = _bearer(token)
@@ -253,7 +253,7 @@ class ApiClient:
             ):
                 return response.status_code, response.headers, await _body(response)
 
-    def _refusal(
+    def _to_error(
         self, method: str, path: str, status: int, body: bytes, wait: float | None = None
     ) -> Rejected | AgentRevoked:
         try:
@@ -309,8 +309,8 @@ async def _body(response: httpx.Response) -> bytes:
     pieces, size = [], 0
     async for piece in response.aiter_bytes():
         size += len(piece)
-        if size > ANSWER_CAP:
-            raise TooLarge(f"The control plane's answer is larger than {ANSWER_CAP} bytes.")
+        if size > MAX_RESPONSE_BYTES:
+            raise TooLarge(f"The control plane's answer is larger than {MAX_RESPONSE_BYTES} bytes.")
         pieces.append(piece)
     return b"".join(pieces)
 
@@ -334,8 +334,10 @@ def _pinned(pin: str) -> type[ssl.SSLObject]:
 
         def do_handshake(self) -> None:
             super().do_handshake()
-            shown = hashlib.sha256(self.getpeercert(binary_form=True) or b"").hexdigest()
-            if not hmac.compare_digest(shown, pin):
-                raise ssl.SSLCertVerificationError(f"the certificate's SHA-256 is {shown}, which is not the pinned one")
+            fingerprint = hashlib.sha256(self.getpeercert(binary_form=True) or b"").hexdigest()
+            if not hmac.compare_digest(fingerprint, pin):
+                raise ssl.SSLCertVerificationError(
+                    f"the certificate's SHA-256 is {fingerprint}, which is not the pinned one"
+                )
 
     return PinnedObject

@@ -20,7 +20,7 @@ from nanny_ops.protocol.release import ARCHIVE_CAP
 
 log = logging.getLogger(__name__)
 #: Minimum bytes per window and per attempt: 12 MB then take at most seven hours.
-LEAST, WINDOW = 32 * 1024, timedelta(seconds=60)
+MIN_BYTES, WINDOW = 32 * 1024, timedelta(seconds=60)
 #: Consecutive attempts below that minimum before giving up.
 TRIES = 8
 #: HTTP status for a range that starts at the end of the file.
@@ -66,7 +66,7 @@ class Download:
             except OSError as error:
                 raise Refused(Outcome.DISK_FULL, f"The release cannot be written: {error}") from error
             grown = _size(target)
-            empty, have = (0 if grown - have >= LEAST else empty + 1), grown
+            empty, have = (0 if grown - have >= MIN_BYTES else empty + 1), grown
             log.info("event=download have=%d of=%d reason=%r", have, size, problem)
         if have < size:
             raise Refused(Outcome.TIMED_OUT, f"The download stalled after {have} of {size} bytes: {problem}")
@@ -95,7 +95,7 @@ class Download:
                 raise Refused(Outcome.CHECKSUM_MISMATCH, f"Received more than the {size} bytes expected.")
             file.write(piece)
             if self._now() - since >= WINDOW:
-                if have - mark < LEAST:
+                if have - mark < MIN_BYTES:
                     raise Unreachable(f"Only {have - mark} bytes came in {WINDOW.seconds} s.")
                 since, mark = self._now(), have
 
@@ -116,8 +116,8 @@ def _too_short(target: Path, have: int, size: int) -> Refused:
 
 def _check(target: Path, sha256: str) -> None:
     with target.open("rb") as file:
-        found = hashlib.file_digest(file, "sha256").hexdigest()
-    if found != sha256:
+        digest = hashlib.file_digest(file, "sha256").hexdigest()
+    if digest != sha256:
         target.unlink()
-        sentence = f"The archive's SHA-256 is {found}, and {sha256[:64]} was ordered; it was not unpacked."
+        sentence = f"The archive's SHA-256 is {digest}, and {sha256[:64]} was ordered; it was not unpacked."
         raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)

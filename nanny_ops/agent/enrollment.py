@@ -45,9 +45,9 @@ from nanny_ops.protocol.enrollment import (
 log = logging.getLogger(__name__)
 PATH = "/api/auth"
 #: Seconds added to the interval when the control plane asks to slow down (RFC 8628, section 3.5).
-SLOWER = 5
+SLOW_DOWN_SECONDS = 5
 #: An access token is renewed this many seconds before it expires.
-AHEAD = timedelta(seconds=60)
+RENEW_MARGIN = timedelta(seconds=60)
 #: Error codes of the control plane for an invalid refresh token. A 400 or 401 without one of them comes from a proxy
 #: and says nothing about the agent's identity.
 FINAL = frozenset({ExpiredToken.code, InvalidGrant.code, TokenInvalid.code, Unauthorized.code})
@@ -66,7 +66,7 @@ class Decodable(Protocol):
 
 Post = Callable[[object], Awaitable[Decodable]]
 #: Receives every response with tokens, since it also has the keys that sign scripts.
-Learn = Callable[[TokenAnswer], Awaitable[None]]
+ResponseHook = Callable[[TokenAnswer], Awaitable[None]]
 
 
 async def ignore_response(answer: TokenAnswer) -> None:
@@ -91,13 +91,13 @@ class TokenStore:
         except OSError as error:
             raise TokenFileBroken(f"The token file {self.path} cannot be read: {error.strerror}.") from error
         try:
-            found = msgspec.json.decode(raw, type=TokenFile)
-            parse_stamp(found.expires_at)
+            tokens = msgspec.json.decode(raw, type=TokenFile)
+            parse_stamp(tokens.expires_at)
         except (msgspec.MsgspecError, UnicodeDecodeError, ValidationFailed) as error:
-            raise _broken(self.path, error) from error
-        if not found.agent_id or not found.refresh_token:
-            raise _broken(self.path, ValueError("a field is empty"))
-        return found
+            raise _broken_file_error(self.path, error) from error
+        if not tokens.agent_id or not tokens.refresh_token:
+            raise _broken_file_error(self.path, ValueError("a field is empty"))
+        return tokens
 
     def save(self, tokens: TokenFile) -> None:
         """Replace the file. Raises SpoolError if it cannot be written."""
@@ -105,7 +105,7 @@ class TokenStore:
         content = msgspec.json.format(msgspec.json.encode(asdict(tokens)), indent=2) + b"\n"
         with self._writing():
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with _alone(directory):
+            with _locked(directory):
                 self._write(self.path, content)
 
     def renew(self, tokens: TokenFile) -> None:
@@ -114,7 +114,7 @@ class TokenStore:
         If the machine is registered again or its identity removed during a refresh, that change is kept.
         """
         content = msgspec.json.format(msgspec.json.encode(asdict(tokens)), indent=2) + b"\n"
-        with self._writing(), _alone(self.path.parent):
+        with self._writing(), _locked(self.path.parent):
             self.same(tokens.agent_id)
             self._write(self.path, content)
 
@@ -151,7 +151,7 @@ class TokenStore:
     def remove(self) -> bool:
         """Delete the file and return whether there was one. Raises SpoolError."""
         try:
-            with _alone(self.path.parent):
+            with _locked(self.path.parent):
                 self.path.unlink()
         except FileNotFoundError:
             return False
@@ -162,7 +162,7 @@ class TokenStore:
 
 
 @contextmanager
-def _alone(directory: Path) -> Iterator[None]:
+def _locked(directory: Path) -> Iterator[None]:
     """Lock the token file's directory for one write; no lock file is needed."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -172,7 +172,7 @@ def _alone(directory: Path) -> Iterator[None]:
         os.close(handle)
 
 
-def _broken(path: Path, error: Exception) -> TokenFileBroken:
+def _broken_file_error(path: Path, error: Exception) -> TokenFileBroken:
     return TokenFileBroken(f"The token file {path} is damaged ({error}); run 'nanny-agent register --force'.")
 
 
@@ -190,11 +190,11 @@ def to_file(answer: TokenAnswer, now: datetime) -> TokenFile:
 class Tokens:
     """The agent's current tokens; concurrent callers share one refresh."""
 
-    def __init__(self, store: TokenStore, post: Post, clock: Clock, learn: Learn = ignore_response) -> None:
+    def __init__(self, store: TokenStore, post: Post, clock: Clock, learn: ResponseHook = ignore_response) -> None:
         """Read the token file. Raises NotRegistered, TokenFileBroken."""
-        self._store, self._post, self._clock, self._learn = store, post, clock, learn
+        self._store, self._post, self._clock, self._on_response = store, post, clock, learn
         self._current = store.load()
-        self._one = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     @property
     def agent_id(self) -> str:
@@ -209,30 +209,30 @@ class Tokens:
     def peek(self) -> tuple[str, str] | None:
         """Return the mark of the stored identity, or None if it cannot be read."""
         try:
-            found = self._store.load()
+            tokens = self._store.load()
         except (NotRegistered, TokenFileBroken):
             return None
-        return found.agent_id, found.refresh_token
+        return tokens.agent_id, tokens.refresh_token
 
     async def access(self) -> str:
         """Return the access token, renewed when it is about to expire."""
         current = self._current
-        if parse_stamp(current.expires_at) - self._clock() > AHEAD:
+        if parse_stamp(current.expires_at) - self._clock() > RENEW_MARGIN:
             return current.access_token
         return await self.renew(current.access_token)
 
     async def renew(self, stale: str) -> str:
         """Return a token other than ``stale``. Raises IdentityRefused, Unreachable, AgentRevoked."""
-        async with self._one:
+        async with self._lock:
             self._adopt()
             if self._current.access_token != stale:
                 return self._current.access_token
             answer = await self._refresh()
-            self._current = self._keep(to_file(answer, self._clock()))
-        await self._learn(answer)
+            self._current = self._save(to_file(answer, self._clock()))
+        await self._on_response(answer)
         return self._current.access_token
 
-    def _keep(self, fresh: TokenFile) -> TokenFile:
+    def _save(self, fresh: TokenFile) -> TokenFile:
         """Store new tokens, ignoring failure: a full disk must not stop the agent from reporting.
 
         The previous refresh token then stays on disk and in use. The control plane answers it with the same successor
@@ -264,7 +264,7 @@ class Tokens:
 
 
 async def enrol_with_token(
-    post: Post, claim: RegisterWithToken, clock: Clock, learn: Learn = ignore_response
+    post: Post, claim: RegisterWithToken, clock: Clock, learn: ResponseHook = ignore_response
 ) -> TokenFile:
     """Return the new identity; ``post`` sends the enrolment token. Raises AccessDenied, Rejected, Unreachable."""
     try:
@@ -287,10 +287,10 @@ class DeviceFlow:
         notify: Callable[[str], None],
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]],
-        learn: Learn = ignore_response,
+        learn: ResponseHook = ignore_response,
     ) -> None:
         """Store the callbacks that send requests, show the code, sleep, and receive the token response."""
-        self._post, self._notify, self._clock, self._sleep, self._learn = post, notify, clock, sleep, learn
+        self._post, self._notify, self._clock, self._sleep, self._on_response = post, notify, clock, sleep, learn
 
     async def enrol(self, claims: DeviceAuthStart, register: Callable[[str], Register]) -> TokenFile:
         """Return the new identity. Raises AccessDenied, ExpiredToken, Rejected, Unreachable."""
@@ -305,9 +305,9 @@ class DeviceFlow:
             except Unreachable as error:
                 self._notify(f"Still waiting: {error.message}")
             except Rejected as error:
-                interval += self._slower(error)
+                interval += self._slow_down(error)
             else:
-                await self._learn(answer)
+                await self._on_response(answer)
                 return to_file(answer, self._clock())
         raise ExpiredToken
 
@@ -319,12 +319,12 @@ class DeviceFlow:
         self._notify(f"or run 'nanny-ops agent approve {started.user_code}' where you are signed in.")
         self._notify(f"The code is good for {max(1, started.expires_in // 60)} minutes.")
 
-    def _slower(self, refusal: Rejected) -> int:
+    def _slow_down(self, refusal: Rejected) -> int:
         code = refusal.details.get("error")
         if code == AuthorizationPending.code:
             return 0
         if code == SlowDown.code:
-            return SLOWER
+            return SLOW_DOWN_SECONDS
         for ended in (AccessDenied, ExpiredToken):
             if code == ended.code:
                 raise ended from refusal

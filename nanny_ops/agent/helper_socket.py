@@ -27,11 +27,11 @@ log = logging.getLogger(__name__)
 #: Timeout of one verb in seconds: the helper may have to start, verify signatures and start a supervisor.
 DEADLINE = 120.0
 #: Seconds to install a release.
-LONG = 1800.0
+LONG_DEADLINE = 1800.0
 #: Attempts per verb, and the minimum and maximum delay in seconds.
-TRIES, FIRST, CAP = 4, 0.5, 4.0
+TRIES, FIRST_DELAY, MAX_DELAY = 4, 0.5, 4.0
 #: Jitter for delays; not used for secrets.
-_spread = random.Random()  # noqa: S311
+_random = random.Random()  # noqa: S311
 
 
 class HelperSocket:
@@ -44,7 +44,7 @@ class HelperSocket:
         deadline: float = DEADLINE,
         tries: int = TRIES,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        random: Callable[[], float] = _spread.random,
+        random: Callable[[], float] = _random.random,
     ) -> None:
         """Store the socket path without connecting."""
         self._path, self._deadline, self._sleep, self._random = path, deadline, sleep, random
@@ -71,16 +71,16 @@ class HelperSocket:
         seconds = self._deadline + (verb.seconds if isinstance(verb, RunStep) else 0)
         for attempt in range(self._tries):
             if attempt:
-                await self._sleep(delay(attempt - 1, self._random, first=FIRST, cap=CAP))
+                await self._sleep(delay(attempt - 1, self._random, first=FIRST_DELAY, cap=MAX_DELAY))
             try:
-                async with asyncio.timeout(LONG if isinstance(verb, StageUpdate) else seconds):
-                    return _fitting(await self._ask(frame), wanted)
+                async with asyncio.timeout(LONG_DEADLINE if isinstance(verb, StageUpdate) else seconds):
+                    return _check_reply(await self._request(frame), wanted)
             except (OSError, asyncio.IncompleteReadError, HelperAway) as error:  # a timeout is an OSError too
                 problem = str(error) or type(error).__name__
                 log.info("event=helper_away verb=%s attempt=%d reason=%r", type(verb).__name__, attempt + 1, problem)
         raise HelperAway(f"The helper on {self._path} cannot be reached: {problem}.")
 
-    async def _ask(self, frame: bytes) -> HelperAnswer | UpdateState:
+    async def _request(self, frame: bytes) -> HelperAnswer | UpdateState:
         reader, writer = await asyncio.open_unix_connection(self._path)
         try:
             writer.write(frame)
@@ -93,7 +93,7 @@ class HelperSocket:
             writer.close()
 
 
-def _fitting(answer: HelperAnswer | UpdateState, wanted: type) -> HelperAnswer | UpdateState:
+def _check_reply(answer: HelperAnswer | UpdateState, wanted: type) -> HelperAnswer | UpdateState:
     if not isinstance(answer, wanted):
         raise MachineError(f"The helper answered with {type(answer).__name__} instead of {wanted.__name__}.")
     return answer

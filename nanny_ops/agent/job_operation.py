@@ -7,7 +7,7 @@ from typing import Any, ClassVar, Generic, Literal, TypeVar
 from urllib.parse import quote
 
 from nanny_ops.agent.context import Context
-from nanny_ops.agent.order import Finding, Order, OrderSession, Refused, State, check_not_begun, convert_record
+from nanny_ops.agent.order import Finding, Order, OrderSession, Refused, State, check_not_started, convert_record
 from nanny_ops.agent.output import OutputFeed
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed, VerbRefused
 from nanny_ops.machine.policy import HOST
@@ -24,7 +24,7 @@ START_POLLS = 30
 LOST = "The job was interrupted, for example by a restart of the machine; it was not run again."
 NOTHING_LEFT = "The job was started, and nothing on this machine shows how it ended."
 
-_OVER = frozenset({JobPhase.DONE, JobPhase.LOST, JobPhase.ABSENT})
+_FINAL_PHASES = frozenset({JobPhase.DONE, JobPhase.LOST, JobPhase.ABSENT})
 R = TypeVar("R")
 
 
@@ -65,7 +65,7 @@ class JobOperation(ABC, Generic[R]):
     def check_policy(self, order: Order) -> None:
         """Check that the owner's policy allows the order now. Raises Refused."""
         forbidden = self._policy.refuses_operation(self.kind, self.target(order))
-        if forbidden := forbidden or self._policy.mistimed(self._now(), dry_run=False):
+        if forbidden := forbidden or self._policy.refuses_time(self._now(), dry_run=False):
             raise Refused(Outcome.REFUSED, forbidden)
 
     def target(self, order: Order) -> str:
@@ -73,7 +73,7 @@ class JobOperation(ABC, Generic[R]):
         vmid = vmid_of(order)
         return HOST if vmid is None else str(vmid)
 
-    async def carry_out(self, order: Order, session: OrderSession) -> Finding:
+    async def execute(self, order: Order, session: OrderSession) -> Finding:
         """Run the job once, or reattach to it after a restart.
 
         Raises Refused, Withdrawn, Deferred, Unreachable, MachineError.
@@ -83,7 +83,7 @@ class JobOperation(ABC, Generic[R]):
             session.adopt(state.claim)
         if state.phase in {JobPhase.ABSENT, JobPhase.READY}:
             if state.phase is JobPhase.ABSENT:
-                await check_not_begun(order, session, NOTHING_LEFT, may_run=self.may_run_elsewhere)
+                await check_not_started(order, session, NOTHING_LEFT, may_run=self.may_run_elsewhere)
             self.check_policy(order)
             job = await self.prepare(order)
             await session.begin()
@@ -99,7 +99,7 @@ class JobOperation(ABC, Generic[R]):
         path = self.result_path.format(id=quote(order.id, safe=""))
         await self._client.request("POST", path, body=self.result(order, finding))
 
-    async def tidy(self, order_id: str) -> None:
+    async def clean_up(self, order_id: str) -> None:
         """Remove the job's files. Raises MachineError."""
         await self._machine.do(DeleteJob(job_id=order_id))
 
@@ -117,7 +117,7 @@ class JobOperation(ABC, Generic[R]):
         feed, cancelling = OutputFeed(self._client, order.id), False
         limit = max(0, int(order.record.get("timeout_seconds") or 0)) + self.extra_seconds(record) + GRACE
         for attempt in range(int(limit / POLL)):
-            if state.phase in _OVER:
+            if state.phase in _FINAL_PHASES:
                 return _finding(state)
             if state.phase is JobPhase.READY and attempt > START_POLLS:
                 raise MachineError("The job was prepared and did not begin.")

@@ -48,16 +48,16 @@ class Link:
         caught_up: Callable[[], None] = lambda: None,
         alive: Callable[[], None] = lambda: None,
         subscribed: Callable[[str], None] = lambda _reason: None,
-        asked: Callable[[About], None] = lambda _about: None,
+        on_question: Callable[[About], None] = lambda _about: None,
     ) -> None:
         """Store the receiver of orders; ``caught_up`` is called after each successful poll for open orders.
 
         ``alive`` is called for each chunk and each reconnect. ``subscribed`` gets the reason why no events arrive, or
-        an empty string once they do. ``asked`` gets what the control plane wants reported.
+        an empty string once they do. ``on_question`` gets what the control plane wants reported.
         """
         self._client, self._submit, self._agent_id = client, submit, agent_id
         self._sleep, self._random, self._caught_up, self._alive = sleep, random, caught_up, alive
-        self._subscribed, self._asked = subscribed, asked
+        self._subscribed, self._on_question = subscribed, on_question
         self._last_id, self._failures = "", 0
         self._first_wait = backoff.STREAM_FIRST
 
@@ -84,8 +84,8 @@ class Link:
         """Poll for open orders; a failure is ignored until the next poll."""
         path = f"/api/agent/{quote(self._agent_id, safe='')}/operations?state=open"
         try:
-            found = (await self._client.request("GET", path)).read(OpenOperations)
-            for item in found.items:
+            response = (await self._client.request("GET", path)).read(OpenOperations)
+            for item in response.items:
                 record = item.get("record")
                 if isinstance(record, dict):
                     self._submit(str(item.get("topic", "")), "create", record)
@@ -102,7 +102,7 @@ class Link:
                 self._client.stream(PATH, headers) as chunks,
                 contextlib.aclosing(self._events(reader, chunks)) as events,
             ):
-                await self._subscribe(await self._greeting(events))
+                await self._subscribe(await self._await_connected(events))
                 self._subscribed("")
                 log.info("event=link_up last_event_id=%s", self._last_id or "none")
                 self._failures = 0
@@ -123,7 +123,7 @@ class Link:
             if reader.retry_ms is not None:
                 self._first_wait = min(max(reader.retry_ms / 1000, 1.0), backoff.STREAM_CAP)
 
-    async def _greeting(self, events: AsyncIterator[Event]) -> Connected:
+    async def _await_connected(self, events: AsyncIterator[Event]) -> Connected:
         """Wait for the connect event, needed to subscribe.
 
         Raises Unreachable, or Rejected if other events come first.
@@ -173,10 +173,10 @@ class Link:
             return
         try:
             if event.name == "ask":
-                self._asked(msgspec.json.decode(event.data, type=Question).about)
+                self._on_question(msgspec.json.decode(event.data, type=Question).about)
                 return
-            found = msgspec.json.decode(event.data, type=RecordEvent)
+            payload = msgspec.json.decode(event.data, type=RecordEvent)
         except (msgspec.MsgspecError, RecursionError) as error:
             log.warning("event=malformed id=%r reason=%r", event.id, str(error))
             return
-        self._submit(event.name, found.action, found.record)
+        self._submit(event.name, payload.action, payload.record)

@@ -33,11 +33,11 @@ from nanny_ops.machine.verbs import (
 from nanny_ops.protocol.diagnosis import StepResults
 
 #: States of a job that was started and not yet deleted.
-_BEGUN = frozenset({JobPhase.RUNNING, JobPhase.DONE, JobPhase.LOST})
+_STARTED = frozenset({JobPhase.RUNNING, JobPhase.DONE, JobPhase.LOST})
 #: Timeout of one verb in seconds; reading a large cluster takes longest.
 DEADLINE = 240.0
 #: Seconds to install a release, and for its self-test.
-LONG = 1800.0
+LONG_DEADLINE = 1800.0
 #: Maximum concurrent job verbs; each kind of reading is limited to one.
 THREADS = 4
 
@@ -76,14 +76,14 @@ class MachineClient(Protocol):
         """Execute one verb. Raises MachineError."""
 
 
-class InProcess:
+class InProcessClient:
     """Executes verbs in threads of this process."""
 
     def __init__(self, perform: Callable[..., Any], *, jobs_dir: Path, deadline: float = DEADLINE) -> None:
         """Store the machine's ``perform(verb, *, jobs_dir)`` and the jobs directory."""
         self._perform = partial(perform, jobs_dir=jobs_dir)
         self._deadline = deadline
-        self._room = threading.Semaphore(THREADS)
+        self._slots = threading.Semaphore(THREADS)
         self._reading = {kind: threading.Lock() for kind in (DescribeHost, ReadMetrics, ReadProxmox)}
         self._closed = False
 
@@ -97,10 +97,10 @@ class InProcess:
         if permit is not None and not permit.acquire(blocking=False):
             raise MachineError(f"The last {name} has not ended yet.")
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        work = partial(self._work, verb, permit or self._room, permit is None, future)
+        work = partial(self._work, verb, permit or self._slots, permit is None, future)
         threading.Thread(target=work, name=f"machine-{name}", daemon=True).start()
         try:
-            async with asyncio.timeout(LONG if isinstance(verb, StageUpdate | TryUpdate) else self._deadline):
+            async with asyncio.timeout(LONG_DEADLINE if isinstance(verb, StageUpdate | TryUpdate) else self._deadline):
                 return await future
         except TimeoutError as error:
             raise MachineError(f"{name} took longer than {self._deadline:.0f} s.") from error
@@ -135,34 +135,34 @@ def _settle(future: asyncio.Future[Any], answer: Any, error: Exception | None) -
         future.set_result(answer)
 
 
-class Split:
+class SplitClient:
     """Client for an unprivileged daemon: verbs that need root go to the helper, the rest run in this process.
 
     A job started in this process before the helper was installed is also finished here: the helper does not know it.
     """
 
-    def __init__(self, here: InProcess, helper: Callable[[Any], Awaitable[Any]]) -> None:
+    def __init__(self, local: InProcessClient, helper: Callable[[Any], Awaitable[Any]]) -> None:
         """Store both clients."""
-        self._here, self._helper = here, helper
+        self._local, self._helper = local, helper
 
     async def do(self, verb: Any) -> Any:
         """Execute one verb locally or in the helper. Raises MachineError."""
         if not isinstance(verb, HelperVerb | UpdateVerb):
-            return await self._here.do(verb)
-        earlier = await self._earlier(verb) if isinstance(verb, JobVerb) else None
+            return await self._local.do(verb)
+        earlier = await self._do_on_local_job(verb) if isinstance(verb, JobVerb) else None
         return await self._helper(verb) if earlier is None else earlier
 
-    async def _earlier(self, verb: JobVerb) -> JobState | None:
+    async def _do_on_local_job(self, verb: JobVerb) -> JobState | None:
         """Execute a verb on a job started in this process.
 
         Return None if there is no such job or it has not started.
         """
         get = GetJob(job_id=verb.job_id)
         try:
-            state: JobState = await self._here.do(get)
-            if state.phase not in _BEGUN:
+            state: JobState = await self._local.do(get)
+            if state.phase not in _STARTED:
                 return None
-            begun: JobState = await self._here.do(get if isinstance(verb, StartJob) else verb)
+            begun: JobState = await self._local.do(get if isinstance(verb, StartJob) else verb)
         except OSError as error:
             advice = "give its jobs to the agent's user, or end them with an agent that is root"
             raise MachineError(
@@ -172,4 +172,4 @@ class Split:
 
     def close(self) -> None:
         """Accept no more verbs in this process."""
-        self._here.close()
+        self._local.close()

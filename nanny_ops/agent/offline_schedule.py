@@ -30,11 +30,11 @@ from nanny_ops.protocol.realtime import PATCH_OPERATIONS
 log = logging.getLogger(__name__)
 NAME = "schedule.json"
 #: Seconds between two ticks, at most.
-EVERY = 15
+MAX_INTERVAL = 15
 _FAILURES = (NannyError, Refused, OSError, ValueError, msgspec.MsgspecError)
 
 
-class ScheduleKeeper:
+class OfflineScheduler:
     """Fetches and stores the schedule, and gives the worker one of its orders at a time."""
 
     def __init__(self, context: Context, spool: Spool, worker: Worker, settings: Settings) -> None:

@@ -141,7 +141,7 @@ def convert_record(order: Order, record: type[T]) -> T:
         raise Refused(Outcome.REFUSED, f"The order is invalid: {error}") from error
 
 
-async def check_not_begun(order: Order, session: OrderSession, reason: str, *, may_run: bool = False) -> None:
+async def check_not_started(order: Order, session: OrderSession, reason: str, *, may_run: bool = False) -> None:
     """Refuse an order that was started but left no trace here: its outcome is unknown.
 
     ``may_run`` means that it may still be running elsewhere. Raises Refused, Withdrawn, Deferred.

@@ -61,7 +61,7 @@ class OrderSession:
         """Report that the order is stored. Raises Withdrawn, Refused."""
         self._check()
         if not self._offline:
-            await self._ask("delivered")
+            await self._request("delivered")
         self._spool.move(self.order.id, State.ACKED)
 
     async def begin(self) -> None:
@@ -79,8 +79,8 @@ class OrderSession:
             return
         for _ in range(_TRIES):
             sent_at = self._now()
-            answer = await self._ask("running")
-            self._keep(answer)
+            answer = await self._request("running")
+            self._keep_lease(answer)
             self._amend(answer.exclude)
             late = self._seconds and (self._now() - sent_at).total_seconds() >= self._seconds
             if not late and not self.cancelled.is_set():
@@ -155,13 +155,13 @@ class OrderSession:
         try:
             path, body = request
             answer = (await self._client.request("POST", path, body=body, tries=1)).read(AckAnswer)
-            self._keep(answer)
+            self._keep_lease(answer)
         except NannyError as error:
             log.info("event=not_renewed operation=%s reason=%r", order.id, error.message)
             return None
         return answer
 
-    def _keep(self, answer: AckAnswer) -> None:
+    def _keep_lease(self, answer: AckAnswer) -> None:
         self._seconds = answer.lease_seconds
         if answer.lease and answer.lease != self.order.lease:
             self._spool.claim(self.order.id, self.order.claim, answer.lease)
@@ -175,7 +175,7 @@ class OrderSession:
             self.order = replace(self.order, record=record)
             log.info("event=order_amended operation=%s exclude=%s", self.order.id, ",".join(exclude))
 
-    async def _ask(self, state: Literal["delivered", "running"]) -> AckAnswer:
+    async def _request(self, state: Literal["delivered", "running"]) -> AckAnswer:
         begins = state == "running"
         body = Ack(state=state, claim=self.order.claim if begins else "", amends=begins)
         try:

@@ -70,14 +70,14 @@ class OutputFeed:
             self._offsets[stream] = offset + used
 
 
-def _as_many(error: UnicodeError) -> tuple[str, int]:
+def _limit_steps(error: UnicodeError) -> tuple[str, int]:
     if not isinstance(error, UnicodeDecodeError):
         raise error
     return "?" * (error.end - error.start), error.end
 
 
 #: Replaces each undecodable byte with a question mark, which preserves offsets in the output.
-codecs.register_error("as-many", _as_many)
+codecs.register_error("as-many", _limit_steps)
 
 
 def decode(piece: bytes) -> tuple[str, int]:

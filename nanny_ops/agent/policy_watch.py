@@ -17,14 +17,14 @@ from nanny_ops.protocol.realtime import About
 log = logging.getLogger(__name__)
 PATH = "/api/agent-policy"
 #: Seconds between checks of the file.
-EVERY = 5.0
+POLL_INTERVAL = 5.0
 #: Seconds for which a file must be unchanged before it is read: a partial file may allow too much.
 SETTLED = 1.0
 #: Statuses from a control plane that accepts the policy only as part of readings.
-_NO_SUCH_ADDRESS = frozenset({404, 405})
+_NO_ROUTE = frozenset({404, 405})
 
 
-class User(Protocol):
+class PolicyConsumer(Protocol):
     """A component that uses the policy."""
 
     def renew(self, context: Context) -> None:
@@ -38,13 +38,13 @@ class PolicyWatch:
         self,
         context: Context,
         named: str,
-        users: Sequence[User],
+        users: Sequence[PolicyConsumer],
         clock: Callable[[], float] = time.time,
     ) -> None:
         """Store the context, the configured path, and the components to notify of a new policy."""
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _stat(context.policy_file)
-        self._hurried, self._reported = asyncio.Event(), False
+        self._wakeup, self._reported = asyncio.Event(), False
 
     def refresh(self) -> bool:
         """Read the file if it has changed; return whether the policy has.
@@ -73,7 +73,7 @@ class PolicyWatch:
             user.renew(self._context)
         return True
 
-    def ahead_of(
+    def wrap_receiver(
         self, submit: Callable[[str, str, dict[str, Any]], None]
     ) -> Callable[[str, str, dict[str, Any]], None]:
         """Wrap an order receiver so that the policy is reloaded before each order."""
@@ -84,11 +84,11 @@ class PolicyWatch:
 
         return submit_with_policy
 
-    def asked(self, about: About, hasten: Callable[[str], None]) -> None:
+    def on_question(self, about: About, hasten: Callable[[str], None]) -> None:
         """Report again at the control plane's request; ``hasten`` runs a collector at once."""
         if about == "policy":
             self._reported = False
-            self._hurried.set()
+            self._wakeup.set()
             return
         for user in self._users:
             if getattr(user, "name", "") == about:
@@ -99,10 +99,10 @@ class PolicyWatch:
         """Poll and report until cancelled; the first reading after a start already has the policy."""
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(EVERY):
-                    await self._hurried.wait()
-            if self._hurried.is_set():
-                self._hurried.clear()
+                async with asyncio.timeout(POLL_INTERVAL):
+                    await self._wakeup.wait()
+            if self._wakeup.is_set():
+                self._wakeup.clear()
                 await self._settle()
             self.refresh()
             if not self._reported:
@@ -119,7 +119,7 @@ class PolicyWatch:
         try:
             await self._context.client.request("POST", PATH, body=report, tries=1, waits=False)
         except Rejected as error:
-            if error.details.get("status") not in _NO_SUCH_ADDRESS:
+            if error.details.get("status") not in _NO_ROUTE:
                 log.warning("event=policy_refused reason=%r", error.message)
         except NannyError as error:
             log.info("event=policy_untold reason=%r", error.message)
@@ -130,9 +130,9 @@ class PolicyWatch:
 def _stat(path: str) -> tuple[tuple[str, int, int, int], float]:
     """Return a file's change signature and its last change in seconds since the epoch."""
     try:
-        found = Path(path).stat() if path else None
+        stat = Path(path).stat() if path else None
     except OSError:
-        found = None
-    if found is None:
+        stat = None
+    if stat is None:
         return (path, 0, 0, 0), 0.0
-    return (path, found.st_ino, found.st_size, found.st_mtime_ns), found.st_mtime
+    return (path, stat.st_ino, stat.st_size, stat.st_mtime_ns), stat.st_mtime

@@ -27,7 +27,7 @@ BACKFILL_AGE = timedelta(seconds=65)
 NO_SUBJECT = ""
 
 
-class _Made(msgspec.Struct):
+class _Timestamp(msgspec.Struct):
     """The timestamp of a reading; object reports have none."""
 
     timestamp: str = ""
@@ -54,17 +54,17 @@ class ReportSender:
         """Store the client, the spool and the clock."""
         self._client, self._spool, self._now = client, spool, now
         #: Rate-limited readings: spooled ones by subject, and fresh ones without a subject.
-        self._put_off: dict[str, _Deferral] = {}
-        self._fresh_put_off: _Deferral | None = None
+        self._deferred: dict[str, _Deferral] = {}
+        self._fresh_deferred: _Deferral | None = None
         self._queue: asyncio.Queue[list[Reading]] = asyncio.Queue(QUEUE)
-        self._away = False
+        self._unreachable = False
 
     def put(self, readings: list[Reading]) -> None:
         """Queue one batch for :meth:`run` to send."""
         try:
             self._queue.put_nowait(readings)
         except asyncio.QueueFull:
-            self._keep(readings)
+            self._enqueue(readings)
 
     async def run(self) -> None:
         """Send batches until cancelled."""
@@ -74,7 +74,7 @@ class ReportSender:
     def close(self) -> None:
         """Move all queued readings to the spool."""
         while not self._queue.empty():
-            self._keep(self._queue.get_nowait())
+            self._enqueue(self._queue.get_nowait())
 
     async def send(self, readings: list[Reading]) -> None:
         """Send one batch and spool the rest after the first failure; a 429 spools only the affected reading."""
@@ -83,11 +83,11 @@ class ReportSender:
             try:
                 arrived = await self._offer(reading)
             except asyncio.CancelledError:
-                self._keep(readings[place:])
+                self._enqueue(readings[place:])
                 raise
             except NannyError as error:
                 self._leave(error)
-                self._keep(readings[place:])
+                self._enqueue(readings[place:])
                 break
             sent += [reading.subject] if arrived and reading.subject else []
         if sent:
@@ -102,14 +102,14 @@ class ReportSender:
 
     async def _drain(self) -> None:
         now = self._now()
-        self._put_off = {subject: oldest for subject, oldest in self._put_off.items() if oldest.holds(now)}
-        besides = set(self._put_off)
-        for _ in range(0 if self._away else ROUND):
-            found = self._spool.oldest(1, besides)
-            if not found:
+        self._deferred = {subject: oldest for subject, oldest in self._deferred.items() if oldest.holds(now)}
+        besides = set(self._deferred)
+        for _ in range(0 if self._unreachable else ROUND):
+            readings = self._spool.oldest(1, besides)
+            if not readings:
                 return
-            oldest = found[0]
-            if oldest.subject is None and self._is_young(oldest):
+            oldest = readings[0]
+            if oldest.subject is None and self._is_recent(oldest):
                 besides.add(NO_SUBJECT)  # the others are even newer
                 continue
             try:
@@ -121,39 +121,39 @@ class ReportSender:
 
     async def _offer(self, reading: Reading) -> bool:
         """Send a fresh reading, or spool it if rate-limited; return whether it arrived."""
-        known = self._put_off.get(reading.subject) if reading.subject else self._fresh_put_off
+        known = self._deferred.get(reading.subject) if reading.subject else self._fresh_deferred
         if known is not None and known.holds(self._now()) and (not reading.subject or known.body == hash(reading.body)):
-            self._keep([reading])
+            self._enqueue([reading])
             return False
         try:
-            await self._post(reading, tries=1 if self._away else TRIES)
+            await self._post(reading, tries=1 if self._unreachable else TRIES)
         except RateLimited as error:
             refused = self._refused(reading, error)
             if reading.subject:
-                self._put_off[reading.subject] = refused
+                self._deferred[reading.subject] = refused
             else:
-                self._fresh_put_off = refused
+                self._fresh_deferred = refused
             log.info("event=reading_put_off path=%s subject=%s until=%s", reading.path, reading.subject, refused.until)
-            self._away = False
-            self._keep([reading])
+            self._unreachable = False
+            self._enqueue([reading])
             return False
-        self._away = False
+        self._unreachable = False
         return True
 
     def _wait(self, reading: Reading, error: NannyError) -> None:
         if isinstance(error, RateLimited):
-            self._put_off[reading.subject or NO_SUBJECT] = self._refused(reading, error)
+            self._deferred[reading.subject or NO_SUBJECT] = self._refused(reading, error)
         log.info("event=backlog_waits reason=%r", error.message)
 
     def _refused(self, reading: Reading, error: RateLimited) -> _Deferral:
         return _Deferral(self._now() + timedelta(seconds=error.details["retry_after"]), hash(reading.body))
 
-    def _is_young(self, reading: Reading) -> bool:
+    def _is_recent(self, reading: Reading) -> bool:
         try:
-            made = parse_stamp(msgspec.json.decode(reading.body, type=_Made).timestamp)
+            created = parse_stamp(msgspec.json.decode(reading.body, type=_Timestamp).timestamp)
         except (msgspec.MsgspecError, ValidationFailed):
             return False
-        return timedelta(0) <= self._now() - made < BACKFILL_AGE
+        return timedelta(0) <= self._now() - created < BACKFILL_AGE
 
     async def _post(self, reading: Reading, *, tries: int) -> None:
         try:
@@ -164,9 +164,9 @@ class ReportSender:
             log.warning("event=reading_refused path=%s reason=%r", reading.path, error.message)
 
     def _leave(self, error: NannyError) -> None:
-        if not self._away:
+        if not self._unreachable:
             log.warning("event=control_plane_away reason=%r", error.message)
-        self._away = True
+        self._unreachable = True
 
     def _forget(self, subjects: list[str]) -> None:
         try:
@@ -174,7 +174,7 @@ class ReportSender:
         except SpoolError as error:  # an older report may follow the newer one, until the next cycle corrects that
             log.error("event=readings_not_forgotten reason=%r", error.message)
 
-    def _keep(self, readings: list[Reading]) -> None:
+    def _enqueue(self, readings: list[Reading]) -> None:
         try:
             self._spool.keep(readings)
         except SpoolError as error:

@@ -58,8 +58,8 @@ class Scripts:
                 raise
             unknown = error.details.get("status") in {404, 410}
             raise Refused(Outcome.SCRIPT_UNKNOWN if unknown else Outcome.REFUSED, error.message) from error
-        found = hashlib.sha256(script).hexdigest()
-        if not hmac.compare_digest(found.encode(), promised.encode()):
-            sentence = f"The script's SHA-256 is {found}, the control plane announced {promised[:64]}; it was not run."
+        digest = hashlib.sha256(script).hexdigest()
+        if not hmac.compare_digest(digest.encode(), promised.encode()):
+            sentence = f"The script's SHA-256 is {digest}, the control plane announced {promised[:64]}; it was not run."
             raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)
         return script

@@ -11,7 +11,7 @@ from nanny_ops.machine.verbs import ScriptJob
 from nanny_ops.protocol.order import OUTPUT_CAP, REASON_CAP, OrderRecord, OrderResult
 
 #: Bytes of each output that are kept.
-KEPT = 16 * 1024 * 1024
+MAX_OUTPUT = 16 * 1024 * 1024
 
 
 class ScriptOperation(JobOperation[OrderRecord]):
@@ -38,7 +38,7 @@ class ScriptOperation(JobOperation[OrderRecord]):
             argv=record.args,
             timeout_seconds=record.timeout_seconds,
             dry_run=False,
-            output_cap=KEPT,
+            output_cap=MAX_OUTPUT,
             output="text",
             script_id=record.script_id,
             signatures=script.signatures,

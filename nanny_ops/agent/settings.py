@@ -163,10 +163,10 @@ def static_token(settings: Settings) -> str:
     return token
 
 
-def nearest(word: str, known: Iterable[str]) -> str:
+def suggest(word: str, known: Iterable[str]) -> str:
     """Return a "did you mean" suffix with the known word closest to ``word``."""
-    found = get_close_matches(word, list(known), n=1, cutoff=0.5)
-    return f"; did you mean '{found[0]}'?" if found else "."
+    matches = get_close_matches(word, list(known), n=1, cutoff=0.5)
+    return f"; did you mean '{matches[0]}'?" if matches else "."
 
 
 def is_loopback(host: str) -> bool:
@@ -202,7 +202,7 @@ def _from_environment(environ: Mapping[str, str]) -> dict[str, Any]:
     by_env = {row.env: row.name for row in SETTINGS}
     for variable in environ:
         if variable.startswith(PREFIX) and variable not in by_env and variable != CONFIG_ENV:
-            raise SettingsError(f"{variable} is not a setting{nearest(variable, [*by_env, CONFIG_ENV])}")
+            raise SettingsError(f"{variable} is not a setting{suggest(variable, [*by_env, CONFIG_ENV])}")
     return {name: environ[env] for env, name in by_env.items() if environ.get(env)}
 
 
@@ -217,7 +217,7 @@ def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
         raise SettingsError(f"The settings file {path} cannot be read: {error}") from error
     for key in table:
         if key not in _ROWS:
-            raise SettingsError(f"'{key}' in {path} is not a setting{nearest(key, _ROWS)}")
+            raise SettingsError(f"'{key}' in {path} is not a setting{suggest(key, _ROWS)}")
     return table
 
 
@@ -226,19 +226,19 @@ def _from_credentials(directory: str) -> dict[str, Any]:
     files = {
         f"{row.name}_file": f"{directory}/{CREDENTIAL}{row.name.replace('_', '-')}" for row in SETTINGS if row.secret
     }
-    found = {name: file for name, file in files.items() if directory and Path(file).exists()}
+    existing = {name: file for name, file in files.items() if directory and Path(file).exists()}
     former = Path(directory, FORMER_CREDENTIAL)
-    if directory and "pve_token_file" not in found and former.exists() and former.read_bytes() != NO_CREDENTIAL:
-        found["pve_token_file"] = str(former)
-    return found
+    if directory and "pve_token_file" not in existing and former.exists() and former.read_bytes() != NO_CREDENTIAL:
+        existing["pve_token_file"] = str(former)
+    return existing
 
 
 def _assemble(values: dict[str, Any], layers: Iterable[Mapping[str, Any]]) -> Settings:
     token_file = values.pop("pve_token_file")
-    if token_file and not _outranks(layers, "pve_token", "pve_token_file"):
+    if token_file and not _takes_precedence(layers, "pve_token", "pve_token_file"):
         values["pve_token"] = _read_secret("pve_token_file", Path(token_file))
     for plain, file in (("enrollment_token", "enrollment_token_file"), ("token", "token_file")):
-        if values[file] and _outranks(layers, plain, file):
+        if values[file] and _takes_precedence(layers, plain, file):
             values[file] = ""
     values["state_dir"] = Path(values["state_dir"])
     values["token_path"] = Path(values["token_path"] or values["state_dir"] / "token.json")
@@ -246,7 +246,7 @@ def _assemble(values: dict[str, Any], layers: Iterable[Mapping[str, Any]]) -> Se
     return Settings(**values)
 
 
-def _outranks(layers: Iterable[Mapping[str, Any]], plain: str, file: str) -> bool:
+def _takes_precedence(layers: Iterable[Mapping[str, Any]], plain: str, file: str) -> bool:
     for layer in layers:
         if plain in layer and file in layer:
             raise SettingsError(f"{_label(_ROWS[plain])} and {_label(_ROWS[file])} are both set; keep one.")

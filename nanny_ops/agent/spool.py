@@ -25,7 +25,7 @@ NAME = "spool.db"
 REMEMBER_SECONDS = 30 * 86_400
 REMEMBER_COUNT = 10_000
 #: Maximum age of ended orders that are checked for leftovers, at start and daily.
-LATELY = 2 * 86_400
+RECENT_SECONDS = 2 * 86_400
 #: Maximum number of reports of which only the newest counts (one per object).
 STATES_CAP = 5000
 #: Seconds to wait for another process's lock.
@@ -93,7 +93,7 @@ class Spool:
 
     def find(self, order_id: str) -> Order | None:
         """Return one order, or None."""
-        with self._used():
+        with self._translate_errors():
             row = self._db.execute(f"SELECT {_ORDER} FROM orders WHERE id=?", (order_id,)).fetchone()  # noqa: S608
         return _order(row) if row else None
 
@@ -101,7 +101,7 @@ class Spool:
         """Return the unfinished orders in order of arrival."""
         marks = ",".join("?" * len(ENDED))
         query = f"SELECT {_ORDER} FROM orders WHERE state NOT IN ({marks}) ORDER BY seq"  # noqa: S608
-        with self._used():
+        with self._translate_errors():
             return [_order(row) for row in self._db.execute(query, sorted(ENDED))]
 
     def move(self, order_id: str, state: State, reason: str = "") -> None:
@@ -143,11 +143,11 @@ class Spool:
             old = self._clock() - REMEMBER_SECONDS
             return [row[0] for row in db.execute(query, (*ended, old, *ended, self._remember)).fetchall()]
 
-    def ended_lately(self) -> list[str]:
+    def recently_ended(self) -> list[str]:
         """Return the IDs of recently ended orders that need no further work, not even a check of their result."""
         query = "SELECT id FROM orders WHERE state IN (?,?) AND changed_at >= ? ORDER BY seq"
         with _named(self.path):
-            rows = self._db.execute(query, (State.DELIVERED, State.DROPPED, self._clock() - LATELY)).fetchall()
+            rows = self._db.execute(query, (State.DELIVERED, State.DROPPED, self._clock() - RECENT_SECONDS)).fetchall()
         return [row[0] for row in rows]
 
     def keep(self, readings: list[Reading]) -> None:
@@ -172,7 +172,7 @@ class Spool:
             "SELECT seq, path, subject, body FROM readings WHERE coalesce(subject, '') NOT IN "
             "(SELECT value FROM json_each(?)) ORDER BY seq LIMIT ?"
         )
-        with self._used():
+        with self._translate_errors():
             rows = self._db.execute(query, (msgspec.json.encode(list(besides)).decode(), count)).fetchall()
         return [Reading(seq=seq, path=path, subject=subject, body=body) for seq, path, subject, body in rows]
 
@@ -210,7 +210,7 @@ class Spool:
         return aside
 
     @contextmanager
-    def _used(self) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         """Translate database errors; a file found damaged during use is replaced for the next call.
 
         Its orders are then recovered from the control plane, and their jobs from the machine.
@@ -226,7 +226,7 @@ class Spool:
 
     @contextmanager
     def _write(self) -> Iterator[sqlite3.Connection]:
-        with self._used():
+        with self._translate_errors():
             self._db.execute("BEGIN IMMEDIATE")
             try:
                 yield self._db
@@ -261,9 +261,9 @@ def _connect(path: Path) -> sqlite3.Connection:
 
 
 def _add_columns(db: sqlite3.Connection) -> None:
-    there = {row[1] for row in db.execute("PRAGMA table_info(orders)")}
+    columns = {row[1] for row in db.execute("PRAGMA table_info(orders)")}
     for name, kind in _ADDED.items():
-        if name not in there:
+        if name not in columns:
             db.execute(f"ALTER TABLE orders ADD COLUMN {name} {kind}")
 
 

@@ -32,16 +32,16 @@ PATH = "/api/agent-identity"
 #: File in the state directory that caches the token's agent, for starts while the control plane is unreachable.
 NAME = "identity.json"
 #: Interval between validations of the token, and the retry delay if the control plane is unreachable.
-ASK_EVERY, ASK_AGAIN = timedelta(hours=1), timedelta(minutes=1)
+CHECK_INTERVAL, RETRY_INTERVAL = timedelta(hours=1), timedelta(minutes=1)
 #: Error codes of the control plane for an invalid token; any other 401 comes from a proxy.
 FINAL = frozenset({TokenExpired.code, TokenInvalid.code, Unauthorized.code})
 #: Maximum size of the file in bytes.
 CAP = 4096
-Ask = Callable[[str], Awaitable[AgentIdentity]]
-Learn = Callable[[AgentIdentity], Awaitable[None]]
+Lookup = Callable[[str], Awaitable[AgentIdentity]]
+ResponseHook = Callable[[AgentIdentity], Awaitable[None]]
 
 
-class Given:
+class FixedToken:
     """A fixed token that is never renewed."""
 
     def __init__(self, token: str) -> None:
@@ -57,9 +57,9 @@ class Given:
         return stale
 
 
-async def ask(client: ApiClient, token: str) -> AgentIdentity:
+async def look_up_agent(client: ApiClient, token: str) -> AgentIdentity:
     """Look up a token's agent once, and close the client. Raises IdentityRefused, Rejected, Unreachable."""
-    client.tokens = Given(token)
+    client.tokens = FixedToken(token)
     try:
         return (await client.request("GET", PATH, tries=1)).read(AgentIdentity)
     except AgentRevoked as error:
@@ -78,7 +78,7 @@ async def ignore_response(answer: AgentIdentity) -> None:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Remembered:
+class CachedIdentity:
     """The cached identity of a token; only the token's SHA-256 is stored."""
 
     agent_id: str
@@ -86,17 +86,17 @@ class Remembered:
     token_sha256: str
 
 
-def recall(path: Path, token: str) -> Remembered | None:
+def read_cached_identity(path: Path, token: str) -> CachedIdentity | None:
     """Return a token's cached identity; None for another token or a missing or damaged file."""
     try:
         with path.open("rb") as file:
-            found = msgspec.json.decode(file.read(CAP), type=Remembered)
+            remembered = msgspec.json.decode(file.read(CAP), type=CachedIdentity)
     except FileNotFoundError:
         return None
     except (OSError, ValueError) as error:  # msgspec's errors are ValueErrors
         log.warning("event=identity_forgotten path=%s reason=%r", path, str(error))
         return None
-    return found if found.agent_id and found.token_sha256 == _digest(token) else None
+    return remembered if remembered.agent_id and remembered.token_sha256 == _digest(token) else None
 
 
 class StaticToken:
@@ -105,18 +105,18 @@ class StaticToken:
     def __init__(
         self,
         read: Callable[[], str],
-        ask: Ask,
+        ask: Lookup,
         kept: Path,
         clock: Callable[[], datetime],
     ) -> None:
         """Read the token with ``read``, and its cached identity from ``kept``. Raises SettingsError."""
-        self._read, self._ask, self._kept, self._clock = read, ask, kept, clock
+        self._read, self._look_up, self._cache_path, self._clock = read, ask, kept, clock
         self._token = read()
-        self._learn: Learn = ignore_response
-        known = recall(kept, self._token)
+        self._on_response: ResponseHook = ignore_response
+        known = read_cached_identity(kept, self._token)
         self.agent_id = known.agent_id if known is not None else ""
         self._due: datetime | None = None
-        self._one = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     @property
     def mark(self) -> tuple[str, str]:
@@ -126,19 +126,19 @@ class StaticToken:
     def peek(self) -> tuple[str, str] | None:
         """Return the mark of the currently configured token, or None if no new one can be read."""
         try:
-            found = self._read()
+            token = self._read()
         except SettingsError:
             return None
-        return None if found == self._token else ("", found)
+        return None if token == self._token else ("", token)
 
-    def on_response(self, learn: Learn) -> None:
+    def on_response(self, learn: ResponseHook) -> None:
         """Call ``learn`` with each response, starting with the next use of the token."""
-        self._learn, self._due = learn, None
+        self._on_response, self._due = learn, None
 
     async def access(self) -> str:
         """Return the token. Raises IdentityRefused once the control plane has declared it invalid."""
         if self._is_due():
-            async with self._one:
+            async with self._lock:
                 if self._is_due():
                     await self._revalidate()
         return self._token
@@ -148,7 +148,7 @@ class StaticToken:
 
         Raises IdentityRefused.
         """
-        async with self._one:
+        async with self._lock:
             if self._token == stale:
                 await self.identify()
             return self._token
@@ -156,17 +156,17 @@ class StaticToken:
     async def identify(self) -> None:
         """Look up the token's agent. Raises IdentityRefused, Rejected, Unreachable."""
         token = self._current()
-        answer = await self._ask(token)
+        answer = await self._look_up(token)
         if self.agent_id and answer.agent_id != self.agent_id:
             raise IdentityRefused("The static token now belongs to another agent; restart this agent.")
         self._token, self.agent_id = token, answer.agent_id
-        self._due = self._clock() + ASK_EVERY
-        self._keep(answer)
-        await self._learn(answer)
+        self._due = self._clock() + CHECK_INTERVAL
+        self._save(answer)
+        await self._on_response(answer)
 
     def _is_due(self) -> bool:
         # Later than it can have been scheduled: the clock was set back.
-        return self._due is None or not self._due - ASK_EVERY <= self._clock() < self._due
+        return self._due is None or not self._due - CHECK_INTERVAL <= self._clock() < self._due
 
     async def _revalidate(self) -> None:
         try:
@@ -174,7 +174,7 @@ class StaticToken:
         except IdentityRefused:
             raise
         except NannyError as error:  # the next request shows the control plane's state
-            self._due = self._clock() + ASK_AGAIN
+            self._due = self._clock() + RETRY_INTERVAL
             log.info("event=identity_unconfirmed reason=%r", error.message)
 
     def _current(self) -> str:
@@ -184,15 +184,17 @@ class StaticToken:
             log.warning("event=token_unread reason=%r", error.message)
             return self._token
 
-    def _keep(self, answer: AgentIdentity) -> None:
-        fresh = Remembered(agent_id=answer.agent_id, expires_at=answer.expires_at, token_sha256=_digest(self._token))
-        if recall(self._kept, self._token) == fresh:
+    def _save(self, answer: AgentIdentity) -> None:
+        fresh = CachedIdentity(
+            agent_id=answer.agent_id, expires_at=answer.expires_at, token_sha256=_digest(self._token)
+        )
+        if read_cached_identity(self._cache_path, self._token) == fresh:
             return
         try:
-            self._kept.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            atomic_file.replace(self._kept, msgspec.json.encode(fresh) + b"\n")
+            self._cache_path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            atomic_file.replace(self._cache_path, msgspec.json.encode(fresh) + b"\n")
         except OSError as error:  # the next start looks the token up first
-            log.error("event=identity_not_kept path=%s reason=%r", self._kept, error.strerror)
+            log.error("event=identity_not_kept path=%s reason=%r", self._cache_path, error.strerror)
 
 
 def _digest(token: str) -> str:

@@ -11,7 +11,7 @@ from nanny_ops.protocol.clock import stamp
 
 NAME, PROXMOX = "subscription.json", "proxmox.json"
 #: Maximum length of a reason, which may contain text from the peer.
-LONGEST = 500
+MAX_REASON = 500
 
 
 class Subscription(msgspec.Struct):
@@ -24,7 +24,7 @@ class Subscription(msgspec.Struct):
     partial: bool = False
 
 
-class Notes:
+class StatusFile:
     """Records state changes; if the state directory is not writable, only the change is lost."""
 
     def __init__(self, state_dir: Path, now: Callable[[], datetime], name: str = NAME) -> None:
@@ -37,9 +37,12 @@ class Notes:
         if reason == self._known:
             return
         self._known = reason
-        new, found = self._path.with_suffix(".new"), Subscription(reason[:LONGEST], stamp(self._now()), partial)
+        new, subscription = (
+            self._path.with_suffix(".new"),
+            Subscription(reason[:MAX_REASON], stamp(self._now()), partial),
+        )
         with contextlib.suppress(OSError):
-            new.write_bytes(msgspec.json.encode(found))
+            new.write_bytes(msgspec.json.encode(subscription))
             new.replace(self._path)
 
 

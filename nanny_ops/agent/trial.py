@@ -14,7 +14,7 @@ log = logging.getLogger(__name__)
 #: Seconds that a version on trial has to reach the control plane before it starts again.
 TIMEOUT = 600.0
 #: Seconds between two tries to report that it works.
-AGAIN, TRIES = 15.0, 40
+RETRY_INTERVAL, TRIES = 15.0, 40
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,7 +31,7 @@ class ProcessInfo:
 
 
 async def watch(
-    machine: MachineClient, process: ProcessInfo, heard: asyncio.Event, sleep: Callable[[float], Awaitable[None]]
+    machine: MachineClient, process: ProcessInfo, connected: asyncio.Event, sleep: Callable[[float], Awaitable[None]]
 ) -> None:
     """Confirm a version on trial once the control plane has responded; restart it on timeout."""
     try:
@@ -42,7 +42,7 @@ async def watch(
     if state.phase is not UpdatePhase.TRIAL or state.target != process.running:
         return
     log.warning("event=on_trial version=%s operation=%s", state.target, state.order_id)
-    if not await _in_time(heard, sleep):
+    if not await _await_connected(connected, sleep):
         log.error("event=trial_failed version=%s reason='the control plane was not reached'", state.target)
         process.restart()
         return
@@ -51,19 +51,19 @@ async def watch(
             await machine.do(ConfirmUpdate(order_id=state.order_id))
         except NannyError as error:
             log.warning("event=not_confirmed version=%s reason=%r", state.target, error.message)
-            await sleep(AGAIN)
+            await sleep(RETRY_INTERVAL)
         else:
             log.info("event=confirmed version=%s", state.target)
             return
     process.restart()
 
 
-async def _in_time(heard: asyncio.Event, sleep: Callable[[float], Awaitable[None]]) -> bool:
-    waits = [asyncio.ensure_future(heard.wait()), asyncio.ensure_future(sleep(TIMEOUT))]
+async def _await_connected(connected: asyncio.Event, sleep: Callable[[float], Awaitable[None]]) -> bool:
+    waits = [asyncio.ensure_future(connected.wait()), asyncio.ensure_future(sleep(TIMEOUT))]
     try:
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for wait in waits:
             wait.cancel()
         await asyncio.wait(waits)
-    return heard.is_set()
+    return connected.is_set()

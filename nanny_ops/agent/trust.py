@@ -18,7 +18,7 @@ from nanny_ops.machine.verbs import KeySignature, VerifySignature
 from nanny_ops.protocol.enrollment import AgentIdentity, TokenAnswer
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.signature import (
-    MOST_KEYS,
+    MAX_KEYS,
     SIGNATURE_SIZE,
     ScriptSignature,
     ScriptSignatures,
@@ -69,7 +69,7 @@ class Trust:
     now: Callable[[], datetime]
     #: Passes offered keys to the privileged helper, which verifies them itself; None without a helper.
     teach: Callable[[list[SigningKey]], Awaitable[object]] | None = None
-    _taught: list[SigningKey] = field(default_factory=list)
+    _sent_keys: list[SigningKey] = field(default_factory=list)
     #: Refreshes the tokens and with them the keys; called once if no key was ever pinned and scripts are signed.
     refresh: Callable[[], Awaitable[object]] | None = None
 
@@ -85,19 +85,21 @@ class Trust:
         ``resource`` selects another kind of signed object, which always needs signatures. ``known`` signatures are used
         instead of fetching them. Raises Refused with an outcome, Unreachable.
         """
-        keys, what = self._keys(), resource or SCRIPT
+        keys, kind = self._keys(), resource or SCRIPT
         if keys is None:
-            keys = await self._pin_on_first_use(what, script_id)
-        if keys is None and resource is None and not self.policy.demands_signatures:
+            keys = await self._pin_on_first_use(kind, script_id)
+        if keys is None and resource is None and not self.policy.requires_signatures:
             log.warning("event=script_unsigned script=%s reason='the control plane has named no key'", script_id)
             return []
         trusted = usable(keys or [], self.policy)
         if len(trusted) < self.policy.threshold:
-            whose = "offline keys" if self.policy.signatures == OFFLINE else "trusted keys"
-            sentence = f"A {what.noun} must be signed by {self.policy.threshold} {whose} here, and this machine knows"
-            raise Refused(Outcome.SIGNATURE_MISSING, f"{sentence} {len(trusted)}. The {what.noun} was not {what.done}.")
-        offered = await self._signatures(what, script_id) if known is None else known
-        return await self._count(what, script_id, sha256, trusted, offered)
+            key_label = "offline keys" if self.policy.signatures == OFFLINE else "trusted keys"
+            sentence = (
+                f"A {kind.noun} must be signed by {self.policy.threshold} {key_label} here, and this machine knows"
+            )
+            raise Refused(Outcome.SIGNATURE_MISSING, f"{sentence} {len(trusted)}. The {kind.noun} was not {kind.done}.")
+        offered = await self._signatures(kind, script_id) if known is None else known
+        return await self._count(kind, script_id, sha256, trusted, offered)
 
     async def is_signed(self, message: bytes, key_id: str, signature: str) -> bool:
         """Return whether a trusted key, including the control plane's, has signed a message.
@@ -115,9 +117,9 @@ class Trust:
         try:
             known = self.pinned.load()
             if known is None:
-                self._begin(answer)
+                self._pin_initial_keys(answer)
                 return
-            kept = await self._learned(known, answer.signing_keys)
+            kept = await self._apply_offer(known, answer.signing_keys)
             if kept != known:
                 self.pinned.save(kept)
                 log.warning("event=keys_changed trusted=%s", ",".join(usable(kept, self.policy)))
@@ -126,15 +128,15 @@ class Trust:
 
     async def _pass_to_helper(self, offered: list[SigningKey]) -> None:
         """Pass changed keys to the helper; a failure is retried after the next refresh."""
-        if self.teach is None or offered == self._taught:
+        if self.teach is None or offered == self._sent_keys:
             return
         try:
             await self.teach(offered)
-            self._taught = offered
+            self._sent_keys = offered
         except MachineError as error:
             log.warning("event=helper_not_taught reason=%r", error.message)
 
-    def _begin(self, answer: TokenAnswer | AgentIdentity) -> None:
+    def _pin_initial_keys(self, answer: TokenAnswer | AgentIdentity) -> None:
         """Pin the keys of an identity that predates signatures; under a strict policy the owner does this manually."""
         keys = [
             key_trust.pinned(key, "first-refresh", self.now())
@@ -145,18 +147,18 @@ class Trust:
             self.pinned.save(keys)
             log.warning("event=keys_pinned keys=%s", ",".join(key.key_id for key in keys))
 
-    async def _learned(self, known: Sequence[TrustedKey], offered: Sequence[SigningKey]) -> list[TrustedKey]:
+    async def _apply_offer(self, known: Sequence[TrustedKey], offered: Sequence[SigningKey]) -> list[TrustedKey]:
         """Apply the rules of :mod:`nanny_ops.machine.key_trust`; the machine layer verifies signatures."""
         rules = key_trust.learn(known, offered, self.policy, self.now())
         try:
             word = next(rules)
             while True:
-                word = rules.send(await self._holds(word.key, word.message, word.signature))
+                word = rules.send(await self._is_valid(word.key, word.message, word.signature))
         except StopIteration as end:
             learned: list[TrustedKey] = end.value
             return learned
 
-    async def _holds(self, key: TrustedKey, message: bytes, signature: str) -> bool:
+    async def _is_valid(self, key: TrustedKey, message: bytes, signature: str) -> bool:
         try:
             return await self._verify(key, message, signature)
         except MachineError as error:
@@ -177,10 +179,10 @@ class Trust:
         except TrustedKeysBroken as error:
             raise Refused(Outcome.SIGNATURE_MISSING, error.message) from error
 
-    async def _pin_on_first_use(self, what: "SignedKind", script_id: str) -> list[TrustedKey] | None:
+    async def _pin_on_first_use(self, kind: "SignedKind", script_id: str) -> list[TrustedKey] | None:
         """Pin keys now if none were ever pinned and the control plane signs scripts; not all do."""
         try:
-            signed = await self._signatures(what, script_id)
+            signed = await self._signatures(kind, script_id)
         except Refused:
             return None
         if signed and self.refresh is not None:
@@ -188,18 +190,18 @@ class Trust:
             await refresh()
         return self._keys()
 
-    async def _signatures(self, what: "SignedKind", script_id: str) -> list[ScriptSignature]:
+    async def _signatures(self, kind: "SignedKind", script_id: str) -> list[ScriptSignature]:
         try:
-            answer = await self.client.request("GET", f"{what.path}/{quote(script_id, safe='')}/signature")
-            return answer.read(ScriptSignatures).signatures[:MOST_KEYS]
+            answer = await self.client.request("GET", f"{kind.path}/{quote(script_id, safe='')}/signature")
+            return answer.read(ScriptSignatures).signatures[:MAX_KEYS]
         except (Rejected, TooLarge) as error:
             if error.details.get("status") == 401:
                 raise
-            raise Refused(Outcome.SIGNATURE_MISSING, f"{error.message} The {what.noun} was not {what.done}.") from error
+            raise Refused(Outcome.SIGNATURE_MISSING, f"{error.message} The {kind.noun} was not {kind.done}.") from error
 
     async def _count(
         self,
-        what: "SignedKind",
+        kind: "SignedKind",
         script_id: str,
         sha256: str,
         trusted: dict[str, TrustedKey],
@@ -207,7 +209,7 @@ class Trust:
     ) -> list[KeySignature]:
         good, bad, needed = dict[str, KeySignature](), set[str](), self.policy.threshold
         try:
-            message = what.message(script_id, sha256)
+            message = kind.message(script_id, sha256)
             for signature in signatures:
                 if signature.key_id in trusted and signature.key_id not in {*good, *bad} and len(good) < needed:
                     key = trusted[signature.key_id]
@@ -219,17 +221,17 @@ class Trust:
             raise Refused(Outcome.REFUSED, error.message) from error
         except MachineError as error:
             raise Refused(
-                Outcome.SIGNATURE_UNCHECKED, f"{error.message} The {what.noun} was not {what.done}."
+                Outcome.SIGNATURE_UNCHECKED, f"{error.message} The {kind.noun} was not {kind.done}."
             ) from error
         if bad:
-            log.warning("event=signature_invalid %s=%s keys=%s", what.noun, script_id, ",".join(sorted(bad)))
+            log.warning("event=signature_invalid %s=%s keys=%s", kind.noun, script_id, ",".join(sorted(bad)))
         if len(good) < needed:
             outcome = Outcome.SIGNATURE_INVALID if bad else Outcome.SIGNATURE_MISSING
-            raise Refused(outcome, _sentence(what, len(good), needed, bad))
-        log.info("event=%s_verified %s=%s keys=%s", what.noun, what.noun, script_id, ",".join(sorted(good)))
+            raise Refused(outcome, _describe_failure(kind, len(good), needed, bad))
+        log.info("event=%s_verified %s=%s keys=%s", kind.noun, kind.noun, script_id, ",".join(sorted(good)))
         return list(good.values())
 
 
-def _sentence(what: "SignedKind", good: int, needed: int, bad: set[str]) -> str:
+def _describe_failure(kind: "SignedKind", good: int, needed: int, bad: set[str]) -> str:
     forged = f" The signature by {', '.join(sorted(bad))} is invalid." if bad else ""
-    return f"{good} of {needed} trusted keys have signed this {what.noun}; it was not {what.done}.{forged}"
+    return f"{good} of {needed} trusted keys have signed this {kind.noun}; it was not {kind.done}.{forged}"

@@ -15,30 +15,30 @@ class Heartbeats:
         """Start with no loops registered."""
         self._clock = clock
         self._limits: dict[str, float] = {}
-        self._heard: dict[str, float] = {}
+        self._last_beats: dict[str, float] = {}
 
     def expect(self, name: str, seconds: float) -> Callable[[], None]:
         """Register a loop with its maximum heartbeat interval in seconds; return its heartbeat function."""
         self._limits[name] = seconds
 
         def beat() -> None:
-            self._heard[name] = self._clock()
+            self._last_beats[name] = self._clock()
 
         beat()
         return beat
 
-    def rest(self) -> None:
+    def clear(self) -> None:
         """Unregister all loops, before they are stopped on purpose."""
         self._limits.clear()
 
-    def late(self) -> list[str]:
+    def overdue(self) -> list[str]:
         """Return the loops whose heartbeat is overdue."""
         now = self._clock()
-        return sorted(name for name, limit in self._limits.items() if now - self._heard[name] > limit)
+        return sorted(name for name, limit in self._limits.items() if now - self._last_beats[name] > limit)
 
 
 async def feed(
-    pulse: Heartbeats,
+    heartbeats: Heartbeats,
     alive: Callable[[], object],
     every: float,
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
@@ -46,7 +46,7 @@ async def feed(
     """Notify the watchdog periodically while no loop is overdue; runs until cancelled."""
     known: list[str] = []
     while True:
-        late = pulse.late()
+        late = heartbeats.overdue()
         if not late:
             alive()
         elif late != known:

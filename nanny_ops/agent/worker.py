@@ -49,10 +49,10 @@ class Worker:
         self._cancelled: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self._targets: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._unexpected_errors: defaultdict[str, int] = defaultdict(int)
-        self._room = asyncio.Semaphore(room)
+        self._slots = asyncio.Semaphore(room)
         self._make_claim = make_claim
         #: Set by each event about an order, to wake it if it is waiting.
-        self._nudged: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self._wakeups: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
     def renew(self, context: Context) -> None:
         """Use a new policy for future orders; running orders keep the one they started with."""
@@ -73,12 +73,12 @@ class Worker:
     def resume(self) -> None:
         """Resume every unfinished order that is not running."""
         for order in sorted(self._spool.unfinished(), key=lambda entry: entry.state not in _FIRST):
-            self._begin(order.id, self._carry(order.id))
+            self._begin(order.id, self._process(order.id))
 
     async def prune(self) -> None:
         """Delete old ended orders, and clean up after those whose cleanup was interrupted by the agent's exit."""
-        for order_id in [*self._spool.prune(), *self._spool.ended_lately()]:
-            await self._tidy(self._context.machine.do(DeleteJob(job_id=order_id)), order_id)
+        for order_id in [*self._spool.prune(), *self._spool.recently_ended()]:
+            await self._clean_up(self._context.machine.do(DeleteJob(job_id=order_id)), order_id)
 
     async def idle(self) -> None:
         """Wait until no order is under way."""
@@ -114,18 +114,18 @@ class Worker:
             return
         if new:
             log.info("event=order_received operation=%s kind=%s", order.id, order.kind)
-        self._begin(order.id, self._carry(order.id))
+        self._begin(order.id, self._process(order.id))
 
     def _cancel(self, order_id: str) -> None:
         order = self._spool.find(order_id)
         if order is not None and order.state not in ENDED:
             self._cancelled[order_id].set()
-            self._begin(order_id, self._carry(order_id))
+            self._begin(order_id, self._process(order_id))
 
     def _begin(self, order_id: str, work: Coroutine[Any, Any, None]) -> None:
         if order_id in self._tasks:
             work.close()
-            self._nudged[order_id].set()
+            self._wakeups[order_id].set()
             return
         self._tasks[order_id] = asyncio.create_task(self._guard(order_id, work), name=f"order-{order_id}")
 
@@ -156,9 +156,9 @@ class Worker:
         except SpoolError as also:
             log.error("event=not_written operation=%s reason=%r", order_id, also.message)
 
-    async def _carry(self, order_id: str) -> None:
+    async def _process(self, order_id: str) -> None:
         while True:
-            self._nudged[order_id].clear()
+            self._wakeups[order_id].clear()
             order = self._spool.find(order_id)
             if order is None or order.state in ENDED:
                 return
@@ -178,7 +178,7 @@ class Worker:
 
     async def _pause(self, order_id: str, seconds: float) -> None:
         """Sleep, but wake on an event about the order: its target may have become free."""
-        waits = [asyncio.ensure_future(wait) for wait in (self._nudged[order_id].wait(), self._context.sleep(seconds))]
+        waits = [asyncio.ensure_future(wait) for wait in (self._wakeups[order_id].wait(), self._context.sleep(seconds))]
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -194,8 +194,8 @@ class Worker:
                     await session.acknowledge()
                     order = replace(order, state=State.ACKED)
                 await turn
-                async with self._room if operation.acknowledged else contextlib.nullcontext():
-                    finding = await operation.carry_out(order, session)
+                async with self._slots if operation.acknowledged else contextlib.nullcontext():
+                    finding = await operation.execute(order, session)
         except Refused as refusal:
             finding = refusal.finding
         except Withdrawn as withdrawn:
@@ -235,15 +235,15 @@ class Worker:
             return
         log.info("event=delivered operation=%s kind=%s outcome=%s", order.id, order.kind, finding.outcome)
         self._end(order.id, State.DELIVERED)
-        await self._tidy(operation.tidy(order.id), order.id)
+        await self._clean_up(operation.clean_up(order.id), order.id)
 
     def _end(self, order_id: str, state: State, reason: str = "") -> None:
         self._spool.move(order_id, state, reason)
         self._cancelled.pop(order_id, None)
         self._unexpected_errors.pop(order_id, None)
-        self._nudged.pop(order_id, None)
+        self._wakeups.pop(order_id, None)
 
-    async def _tidy(self, work: Awaitable[object], order_id: str) -> None:
+    async def _clean_up(self, work: Awaitable[object], order_id: str) -> None:
         try:
             await work
         except NannyError as error:

@@ -22,9 +22,9 @@ from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.investigation import (
     IN_PROGRESS,
-    LONGEST_ISSUE,
-    LONGEST_TIMEOUT,
-    SHORTEST_ISSUE,
+    MAX_ISSUE,
+    MAX_TIMEOUT,
+    MIN_ISSUE,
     Investigation,
     Priority,
     effect,
@@ -46,16 +46,16 @@ def investigate(
     priority: Annotated[str, choice(get_args(Priority), "Shown with it", "--priority")] = "medium",
     timeout: Annotated[
         int,
-        typer.Option(min=0, max=LONGEST_TIMEOUT, help="Seconds until a partial result; 0 for the server's default."),
+        typer.Option(min=0, max=MAX_TIMEOUT, help="Seconds until a partial result; 0 for the server's default."),
     ] = 0,
     watch: Annotated[bool, typer.Option("--watch", help="Wait for the diagnosis; 1 unless it is complete.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Find the cause of a problem of a guest or host."""
     question = question.strip()
-    if not 0 < len(question) <= LONGEST_ISSUE:
-        raise SettingsError(f"Describe the problem in 1 to {LONGEST_ISSUE} characters, such as 'PostgreSQL is slow'.")
-    issue = question if len(question) >= SHORTEST_ISSUE else f"Problem: {question}"
+    if not 0 < len(question) <= MAX_ISSUE:
+        raise SettingsError(f"Describe the problem in 1 to {MAX_ISSUE} characters, such as 'PostgreSQL is slow'.")
+    issue = question if len(question) >= MIN_ISSUE else f"Problem: {question}"
     with connect() as client:
         address = _find_target(client, target, host=host)
         request = {**address, "issue": issue, "priority": priority, "timeout_seconds": timeout}

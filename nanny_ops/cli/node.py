@@ -19,12 +19,19 @@ from typing import Any, NoReturn
 
 import nanny_ops
 from nanny_ops.agent import lock
-from nanny_ops.agent.app import Dependencies, anonymous, make_client, make_trust, proxmox_access, run_until_signal
+from nanny_ops.agent.app import (
+    Dependencies,
+    make_anonymous_post,
+    make_client,
+    make_trust,
+    proxmox_access,
+    run_until_signal,
+)
 from nanny_ops.agent.collectors import COLLECTORS
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.enrollment import PATH, DeviceFlow, TokenStore, enrol_with_token
 from nanny_ops.agent.helper_socket import HelperSocket
-from nanny_ops.agent.machine_client import InProcess, Split
+from nanny_ops.agent.machine_client import InProcessClient, SplitClient
 from nanny_ops.agent.settings import (
     CREDENTIAL_STORE,
     CREDENTIALS_ENV,
@@ -32,10 +39,10 @@ from nanny_ops.agent.settings import (
     Settings,
     enrollment_token,
     load,
-    nearest,
     static_token,
+    suggest,
 )
-from nanny_ops.agent.static_token import Given
+from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.agent.trust import pin
 from nanny_ops.cli.exit_code import FAILED, INTERRUPTED
 from nanny_ops.cli.node_helper import pin_helper_keys
@@ -156,9 +163,9 @@ def _run(arguments: list[str], environ: Mapping[str, str]) -> int:
         machine.close()
 
 
-def _machine(settings: Settings) -> InProcess | Split:
-    in_process = InProcess(perform, jobs_dir=settings.state_dir / FOLDER)
-    return Split(in_process, HelperSocket(Path(settings.helper_socket)).do) if settings.helper_socket else in_process
+def _machine(settings: Settings) -> InProcessClient | SplitClient:
+    local = InProcessClient(perform, jobs_dir=settings.state_dir / FOLDER)
+    return SplitClient(local, HelperSocket(Path(settings.helper_socket)).do) if settings.helper_socket else local
 
 
 def _parse(arguments: list[str]) -> argparse.Namespace:
@@ -166,7 +173,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
     options.words = arguments[1:]
     if unknown:
         flags = [row.flag for row in SETTINGS if row.flag]
-        raise SettingsError(f"'{unknown[0]}' is not known{nearest(unknown[0].partition('=')[0], flags)}")
+        raise SettingsError(f"'{unknown[0]}' is not known{suggest(unknown[0].partition('=')[0], flags)}")
     return options
 
 
@@ -235,7 +242,7 @@ async def _enroll(settings: Settings, dependencies: Dependencies, name: str, hel
         print(*pin_helper_keys(settings, helper_config, answer, dependencies.now()), sep="\n", end="")
 
     flow = DeviceFlow(
-        anonymous(client),
+        make_anonymous_post(client),
         notify=lambda line: print(line, flush=True),
         clock=dependencies.now,
         sleep=dependencies.sleep,
@@ -244,7 +251,7 @@ async def _enroll(settings: Settings, dependencies: Dependencies, name: str, hel
     claims = DeviceAuthStart(hostname=_cut(facts.hostname), all_ips=facts.all_ips[:MAX_IPS], name=_cut(name))
     try:
         if token:
-            client.tokens = Given(token)
+            client.tokens = FixedToken(token)
             claim = RegisterWithToken(**_facts(facts), attempt=secrets.token_hex(16))
             return await enrol_with_token(
                 lambda body: client.request("POST", PATH, body=body), claim, dependencies.now, learn
@@ -273,7 +280,7 @@ def _facts(facts: HostFacts) -> dict[str, Any]:
 
 def _serve(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
     del options
-    allocator.keep_small()
+    allocator.limit_heap()
     effective = replace(
         dependencies,
         notify=partial(readiness.notify, environ=os.environ),

@@ -18,7 +18,7 @@ from nanny_ops.machine.inspection import run_step
 from nanny_ops.machine.scope_exec import ScopeExec
 from nanny_ops.machine.verbs import RunStep
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
-from nanny_ops.protocol.investigation import DEFAULT_TIMEOUT, LONGEST_ISSUE
+from nanny_ops.protocol.investigation import DEFAULT_TIMEOUT, MAX_ISSUE
 from nanny_ops.protocol.operation import Outcome, parse_vmid
 from nanny_ops.protocol.package_list import plain
 
@@ -26,8 +26,8 @@ from nanny_ops.protocol.package_list import plain
 def diagnose(options: argparse.Namespace) -> int:
     """Print the progress to standard error and the diagnosis to standard output. Raises SettingsError, MachineError."""
     question, path = " ".join(options.question).strip(), os.pathsep.join(os.get_exec_path())
-    if not 0 < len(question) <= LONGEST_ISSUE:
-        raise SettingsError(f'Describe the problem in 1 to {LONGEST_ISSUE} characters, such as "the disk is full".')
+    if not 0 < len(question) <= MAX_ISSUE:
+        raise SettingsError(f'Describe the problem in 1 to {MAX_ISSUE} characters, such as "the disk is full".')
     rules = load_rules(Path(options.rules) if options.rules else None)
     scope = Scope() if options.guest is None else find_guest(options.guest, path)
     if os.geteuid() != 0:

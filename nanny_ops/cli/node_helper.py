@@ -29,7 +29,10 @@ def pin_helper_keys(settings: Settings, config: str | None, answer: TokenAnswer,
 
 def _pin(state_dir: Path, answer: TokenAnswer, now: datetime) -> str:
     file_ownership.make_folder(state_dir)
-    pinned, keys = PinnedKeys(state_dir / pinned_keys.NAME), key_trust.first(answer.signing_keys, "enrolment", now)
+    pinned, keys = (
+        PinnedKeys(state_dir / pinned_keys.NAME),
+        key_trust.initial_keys(answer.signing_keys, "enrolment", now),
+    )
     if not keys:
         pinned.forget()
         return "The control plane named no keys: the helper starts no job.\n"

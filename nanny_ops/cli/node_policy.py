@@ -70,12 +70,12 @@ def refusal(policy: Policy, now: datetime, options: argparse.Namespace) -> str:
         return forbidden or policy.refuses_command(options.command_name, target)
     if options.operation != PATCH:
         return policy.refuses_operation(options.operation, target) or (
-            "" if options.operation == INVESTIGATION else policy.mistimed(at, dry_run=False)
+            "" if options.operation == INVESTIGATION else policy.refuses_time(at, dry_run=False)
         )
     sha256 = options.script_sha256.lower()
     if sha256 == ANY_SCRIPT and policy.scripts is not None:
         raise SettingsError("This policy names scripts; say which one with --script-sha256.")
-    return policy.refuses(mode=options.mode, target=target, sha256=sha256) or policy.mistimed(
+    return policy.refuses(mode=options.mode, target=target, sha256=sha256) or policy.refuses_time(
         at, dry_run=options.mode == "dry-run"
     )
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from nanny_ops.agent.trial import ProcessInfo
 from nanny_ops.machine import trial
 from nanny_ops.machine.update_verbs import UpdatePhase
-from nanny_ops.machine.versions import Versions, found, running
+from nanny_ops.machine.versions import Versions, find, running
 
 #: Exit code that makes systemd start the agent again (EX_TEMPFAIL of sysexits.h).
 RESTART_EXIT_CODE = 75
@@ -20,7 +20,7 @@ RESTART_EXIT_CODE = 75
 class Restart:
     """Whether this process is to be restarted; requested while it runs, performed when it exits."""
 
-    versions: Versions | None = field(default_factory=found)
+    versions: Versions | None = field(default_factory=find)
     wanted: bool = False
 
     def process(self, folder: Path, words: Sequence[str]) -> ProcessInfo:

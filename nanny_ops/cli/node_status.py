@@ -16,7 +16,7 @@ from nanny_ops.agent.enrollment import TokenStore
 from nanny_ops.agent.helper_socket import HelperSocket
 from nanny_ops.agent.settings import Settings, load
 from nanny_ops.agent.settings import static_token as read_static
-from nanny_ops.agent.static_token import Given
+from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.cli import exit_code as exit_codes
 from nanny_ops.cli.state_owner import as_owner
 from nanny_ops.errors import (
@@ -66,7 +66,7 @@ def identity_of(settings: Settings) -> TokenFile:
     token = read_static(settings)
     if not token:
         return TokenStore(settings.token_path).load()
-    known = static_token.recall(settings.state_dir / static_token.NAME, token)
+    known = static_token.read_cached_identity(settings.state_dir / static_token.NAME, token)
     return TokenFile(
         access_token=token,
         refresh_token="",
@@ -103,7 +103,7 @@ async def ask(
 ) -> dict[str, Any]:
     """Return this agent's status from the control plane, within ``deadline`` seconds."""
     client = make_client(settings, dependencies)
-    client.tokens = Given(tokens.access_token)
+    client.tokens = FixedToken(tokens.access_token)
     try:
         async with asyncio.timeout(deadline):
             if tokens.token_type == STATIC:
@@ -118,7 +118,7 @@ async def ask(
 async def _static_health(client: ApiClient, other: ApiClient, token: str) -> dict[str, Any]:
     """Look up the token's agent, then its health."""
     try:
-        identity = await static_token.ask(other, token)
+        identity = await static_token.look_up_agent(other, token)
     except NannyError as error:
         return {"health": error.code, "reason": error.message, "exit_code": exit_code(error)}
     return {

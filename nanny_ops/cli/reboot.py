@@ -19,7 +19,7 @@ from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.operation import GOOD
-from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, LONGEST_TIMEOUT, SHORTEST_TIMEOUT, Reboot
+from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, MAX_TIMEOUT, MIN_TIMEOUT, Reboot
 from nanny_ops.protocol.watch import END
 
 app = Noun("Reboot hosts and guests.")
@@ -37,8 +37,8 @@ def run(
     timeout: Annotated[
         int,
         typer.Option(
-            min=SHORTEST_TIMEOUT,
-            max=LONGEST_TIMEOUT,
+            min=MIN_TIMEOUT,
+            max=MAX_TIMEOUT,
             help="Seconds until it must be up again; a guest may use all but 60 to shut down.",
         ),
     ] = DEFAULT_TIMEOUT,

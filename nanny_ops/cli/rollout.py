@@ -16,7 +16,7 @@ from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.rollout import MOST_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
+from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
 
 app = Noun("Patch many targets ring by ring.")
 COLUMNS: dict[str, Column] = {
@@ -102,7 +102,7 @@ def list_targets(
     rollout: Key,
     state: Annotated[str, choice(get_args(TargetState), "Only in this state")] = "",
     as_json: AsJson = False,
-    limit: Limit = MOST_TARGETS,
+    limit: Limit = MAX_TARGETS,
 ) -> None:
     """List the targets of a rollout."""
     with connect() as client:

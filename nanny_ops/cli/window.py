@@ -16,7 +16,7 @@ from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.table import AsJson, Limit
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol import text_file
-from nanny_ops.protocol.window import LARGEST_CALENDAR, WindowRequest
+from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
 
 app = Noun("Times in which the fleet may be patched.")
 Name = Annotated[str, typer.Argument(metavar="WINDOW", help="Its name.")]
@@ -177,6 +177,6 @@ def _read_calendar(source: str) -> dict[str, str]:
         text = text_file.decode_ical(text_input.read_bytes(Path(source)))
     except ValidationFailed as error:
         raise SettingsError(f"{source}: {error.message}") from None
-    if not 0 < len(text) <= LARGEST_CALENDAR:
+    if not 0 < len(text) <= MAX_CALENDAR:
         raise SettingsError(f"{source} is empty or larger than 2 MiB; export a calendar with only these events.")
     return {"url": text.strip()} if text.startswith(("http://", "https://", "webcal://")) else {"content": text}

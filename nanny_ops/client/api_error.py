@@ -20,7 +20,7 @@ from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol.clock import seconds_to_wait
 
 #: Longest Retry-After that is waited for, in seconds; a longer one is raised as an error.
-LONGEST_WAIT = 60.0
+MAX_WAIT = 60.0
 NAMED: dict[int, type[NannyError]] = {
     400: BadRequest, 401: Unauthorized, 403: Forbidden, 404: NotFound, 409: Conflict, 413: TooLarge,
     422: ValidationFailed, 429: RateLimited, 503: Unavailable,

@@ -11,10 +11,10 @@ def context(anchors: str = "") -> ssl.SSLContext:
     Raises SettingsError if they are not certificates.
     """
     try:
-        made = ssl.create_default_context(cadata=anchors or None)
+        tls = ssl.create_default_context(cadata=anchors or None)
     except (ssl.SSLError, ValueError) as error:
         raise SettingsError(f"The authority of the control plane is not a PEM certificate: {error}.") from error
-    made.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 refuses private authorities without keyUsage
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 refuses private authorities without keyUsage
     if anchors:
-        made.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a server's own certificate may be the anchor
-    return made
+        tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a server's own certificate may be the anchor
+    return tls

@@ -41,8 +41,8 @@ class Calls(ABC):
 
     def _object(self, method: str, path: str) -> dict[str, Any]:
         """Send an idempotent request and return the response's JSON object."""
-        found: dict[str, Any] = decode(self._send(method, path, repeatable=True))
-        return found
+        body: dict[str, Any] = decode(self._send(method, path, repeatable=True))
+        return body
 
 
 def segment(text: str) -> str:

@@ -17,7 +17,7 @@ BAD_REQUEST = 400
 TRUST = "Name its authority with --ca-file or NANNY_CA_FILE, or look at it with 'nanny-ops login --trust'."
 AGENT_TRUST = "Name its authority with --ca-file or NANNY_AGENT_CA_FILE, or its own SHA-256 with --pin-sha256."
 #: Maximum depth of exception causes to inspect.
-DEEPEST = 8
+MAX_DEPTH = 8
 #: Codes of X509_verify_cert(3): for another host name or address; not valid yet, or no more.
 OTHER_NAME, WRONG_TIME = (62, 64), (9, 10)
 
@@ -30,7 +30,7 @@ def diagnosis(url: str, error: BaseException | None, trust: str = TRUST) -> Nann
     if (refused := _behind(error, ssl.SSLCertVerificationError)) is not None:
         return Unreachable(_about_certificate(url, refused, trust), explained=True)
     if url.startswith("http:") and isinstance(error, httpx.RemoteProtocolError | httpx.ReadError):
-        return _https_spoken(url)
+        return _https_hint(url)
     if _behind(error, ssl.SSLError) is not None and speaks_plain_http(url):
         return SettingsError(f"{url} speaks http, not https; {_plain_hint(url)}")
     return None
@@ -45,10 +45,10 @@ def explained(url: str, error: Unreachable) -> Unreachable:
 def misunderstood(url: str, answer: httpx.Response) -> NannyError | None:
     """Return a hint to use https if the response to an http request says so, as nginx's does; otherwise None."""
     is_page = not answer.headers.get("content-type", "").startswith("application/json")
-    return _https_spoken(url) if url.startswith("http:") and answer.status_code == BAD_REQUEST and is_page else None
+    return _https_hint(url) if url.startswith("http:") and answer.status_code == BAD_REQUEST and is_page else None
 
 
-def _https_spoken(url: str) -> NannyError | None:
+def _https_hint(url: str) -> NannyError | None:
     message = f"{url} speaks https, not http; use https{url.removeprefix('http')}."
     return SettingsError(message) if speaks_tls(url) else None
 
@@ -91,7 +91,7 @@ def _plain_hint(url: str) -> str:
 
 def _behind(error: BaseException | None, kind: type[Cause]) -> Cause | None:
     """Return the exception of the given type among this one's causes."""
-    for _ in range(DEEPEST):
+    for _ in range(MAX_DEPTH):
         if error is None or isinstance(error, kind):
             return error
         error = error.__cause__ or error.__context__

@@ -13,7 +13,7 @@ from typing import IO, Any
 from urllib.parse import urlsplit
 
 from nanny_ops.client.agent import AgentCalls
-from nanny_ops.client.api_error import LONGEST_WAIT, refusal, wait_of
+from nanny_ops.client.api_error import MAX_WAIT, refusal, wait_of
 from nanny_ops.client.authority import context
 from nanny_ops.client.call import PAGE
 from nanny_ops.client.connection_error import diagnosis, misunderstood
@@ -53,9 +53,9 @@ from nanny_ops.errors import (
 from nanny_ops.machine.light_httpx import httpx
 
 #: Connect and read timeouts of one attempt, in seconds.
-CONNECT, PIECE = 10.0, 30.0
+CONNECT, CHUNK_SIZE = 10.0, 30.0
 #: Attempts of an idempotent request, and the longest delay between them in seconds.
-TRIES, LONGEST_PAUSE = 4, 8.0
+TRIES, MAX_PAUSE = 4, 8.0
 
 
 class Client(
@@ -113,7 +113,7 @@ class Client(
             base_url=self.url,
             transport=transport,
             verify=verify,
-            timeout=httpx.Timeout(PIECE, connect=CONNECT),
+            timeout=httpx.Timeout(CHUNK_SIZE, connect=CONNECT),
             trust_env=not loopback,
             headers=_headers(token, team),
         )
@@ -205,10 +205,10 @@ class Client(
                 if answer.is_success:
                     return answer
                 problem = misunderstood(self.url, answer) or refusal(answer)
-                if not isinstance(problem, Unavailable | RateLimited) or wait_of(problem) > LONGEST_WAIT:
+                if not isinstance(problem, Unavailable | RateLimited) or wait_of(problem) > MAX_WAIT:
                     break
             if attempt + 1 < tries:
-                pause = min(LONGEST_PAUSE, 2.0**attempt) * (0.5 + self._jitter() / 2)
+                pause = min(MAX_PAUSE, 2.0**attempt) * (0.5 + self._jitter() / 2)
                 self._sleep(max(pause, wait_of(problem)))
         raise problem
 

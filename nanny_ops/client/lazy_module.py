@@ -4,7 +4,7 @@ import importlib
 from typing import Any
 
 
-class Later:
+class LazyModule:
     """A module that is imported on first attribute access."""
 
     def __init__(self, name: str) -> None:

@@ -6,16 +6,16 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
 from nanny_ops.client.call import PAGE, Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import package_exception as wire_exception
     from nanny_ops.protocol import patch as wire_patch
     from nanny_ops.protocol import patch_batch as wire_batch
 else:
-    wire_exception = Later("nanny_ops.protocol.package_exception")
-    wire_patch = Later("nanny_ops.protocol.patch")
-    wire_batch = Later("nanny_ops.protocol.patch_batch")
+    wire_exception = LazyModule("nanny_ops.protocol.package_exception")
+    wire_patch = LazyModule("nanny_ops.protocol.patch")
+    wire_batch = LazyModule("nanny_ops.protocol.patch_batch")
 
 
 class PatchCalls(Calls):

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import play_report as wire_report
     from nanny_ops.protocol import playbook_run as wire_run
 else:
-    wire_report = Later("nanny_ops.protocol.play_report")
-    wire_run = Later("nanny_ops.protocol.playbook_run")
+    wire_report = LazyModule("nanny_ops.protocol.play_report")
+    wire_run = LazyModule("nanny_ops.protocol.playbook_run")
 
 #: Events asked for at once.
 EVENTS = 500
@@ -28,8 +28,8 @@ class PlaybookCalls(Calls):
 
     def playbook(self, name: str) -> dict[str, Any]:
         """Show a playbook with its parameters. Raises NotFound."""
-        found: dict[str, Any] = self._json(self._send("GET", f"/api/playbooks/{segment(name)}", repeatable=True))
-        return found
+        body: dict[str, Any] = self._json(self._send("GET", f"/api/playbooks/{segment(name)}", repeatable=True))
+        return body
 
     def run_playbook(self, order: Mapping[str, Any]) -> wire_run.PlaybookRun:
         """Order a run; fields as in PlaybookRunRequest. Raises ValidationFailed, Forbidden, NotFound, Conflict."""
@@ -64,14 +64,14 @@ class PlaybookCalls(Calls):
         """Return a run's next events after a ``seq``, oldest first; empty if there are no more."""
         query = {"after": str(after), "limit": str(EVENTS)}
         path = f"/api/playbook-runs/{segment(run_id)}/events"
-        found: list[dict[str, Any]] = self._json(self._send("GET", path, query=query, repeatable=True))["items"]
-        return found
+        body: list[dict[str, Any]] = self._json(self._send("GET", path, query=query, repeatable=True))["items"]
+        return body
 
     def playbook_output(self, run_id: str, offset: int = 0) -> bytes:
         """Return the next chunk of Ansible's output from a byte offset. Raises Forbidden, NotFound."""
         path = f"/api/playbook-runs/{segment(run_id)}/output"
-        found: bytes = self._send("GET", path, query={"offset": str(offset)}, repeatable=True).content
-        return found
+        body: bytes = self._send("GET", path, query={"offset": str(offset)}, repeatable=True).content
+        return body
 
     def play_reports(self, limit: int, **filters: str) -> list[dict[str, Any]]:
         """List results of plays that ran elsewhere, newest first; filters are playbook, outcome and check."""

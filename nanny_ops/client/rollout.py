@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import rollout as wire
 else:
-    wire = Later("nanny_ops.protocol.rollout")
+    wire = LazyModule("nanny_ops.protocol.rollout")
 
 
 class RolloutCalls(Calls):

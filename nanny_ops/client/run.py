@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Literal
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.client.watch import WatchCalls
 from nanny_ops.errors import RunFailed
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import run as wire
 else:
-    wire = Later("nanny_ops.protocol.run")
+    wire = LazyModule("nanny_ops.protocol.run")
 
 PATH = "/api/agent"
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from nanny_ops.client.call import PAGE, Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import patch as wire_patch
     from nanny_ops.protocol import signature as wire_signature
 else:
-    wire_patch = Later("nanny_ops.protocol.patch")
-    wire_signature = Later("nanny_ops.protocol.signature")
+    wire_patch = LazyModule("nanny_ops.protocol.patch")
+    wire_signature = LazyModule("nanny_ops.protocol.signature")
 
 
 class ScriptCalls(Calls):

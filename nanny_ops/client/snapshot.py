@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import prune as wire_prune
     from nanny_ops.protocol import snapshot as wire_snapshot
 else:
-    wire_prune = Later("nanny_ops.protocol.prune")
-    wire_snapshot = Later("nanny_ops.protocol.snapshot")
+    wire_prune = LazyModule("nanny_ops.protocol.prune")
+    wire_snapshot = LazyModule("nanny_ops.protocol.snapshot")
 
 
 class SnapshotCalls(Calls):

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import supply as wire
 else:
-    wire = Later("nanny_ops.protocol.supply")
+    wire = LazyModule("nanny_ops.protocol.supply")
 
 PATH = "/api/supply-catalog"
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import team as wire
 else:
-    wire = Later("nanny_ops.protocol.team")
+    wire = LazyModule("nanny_ops.protocol.team")
 
 
 class TeamCalls(Calls):

@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import run as run_wire
     from nanny_ops.protocol import thread as wire
 else:
-    wire, run_wire = Later("nanny_ops.protocol.thread"), Later("nanny_ops.protocol.run")
+    wire, run_wire = LazyModule("nanny_ops.protocol.thread"), LazyModule("nanny_ops.protocol.run")
 
 T = TypeVar("T")
 PATH, PAGE = "/api/threads", 100
@@ -56,11 +56,11 @@ class ThreadCalls(Calls):
         return self._enveloped(run_wire.RunProgress, f"/api/agent/thread/{segment(thread_id)}/runs", limit)
 
     def _enveloped(self, kind: type[T], path: str, limit: int, **filters: str) -> list[T]:
-        found: list[T] = []
+        items: list[T] = []
         for offset in range(0, limit, PAGE):
             query = {**filters, "envelope": "true", "limit": str(min(PAGE, limit - offset)), "offset": str(offset)}
             page = self._json(self._send("GET", path, query=query, repeatable=True))
-            found += [self._record(kind, row) for row in page["data"]]
+            items += [self._record(kind, row) for row in page["data"]]
             if not page["pagination"]["has_more"]:
                 break
-        return found
+        return items

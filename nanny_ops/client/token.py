@@ -15,8 +15,8 @@ class TokenCalls(Calls):
 
     def add_token(self, noun: TokenNoun, body: Mapping[str, Any]) -> dict[str, Any]:
         """Create a token; its secret is returned only this once. Raises ValidationFailed, Forbidden, NotFound."""
-        made: dict[str, Any] = self._json(self._send("POST", f"/api/{noun}", body=dict(body)))
-        return made
+        result: dict[str, Any] = self._json(self._send("POST", f"/api/{noun}", body=dict(body)))
+        return result
 
     def tokens(self, noun: TokenNoun, limit: int = PAGE) -> list[dict[str, Any]]:
         """List tokens, newest first."""

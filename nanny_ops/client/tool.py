@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import assistant as wire
     from nanny_ops.protocol import run as wire_run
 else:
-    wire, wire_run = Later("nanny_ops.protocol.assistant"), Later("nanny_ops.protocol.run")
+    wire, wire_run = LazyModule("nanny_ops.protocol.assistant"), LazyModule("nanny_ops.protocol.run")
 
 
 class ToolCalls(Calls):

@@ -7,14 +7,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import release as wire_release
     from nanny_ops.protocol import update as wire_update
 else:
-    wire_release = Later("nanny_ops.protocol.release")
-    wire_update = Later("nanny_ops.protocol.update")
+    wire_release = LazyModule("nanny_ops.protocol.release")
+    wire_update = LazyModule("nanny_ops.protocol.update")
 
 T = TypeVar("T")
 

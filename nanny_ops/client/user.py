@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.errors import NotFound
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import user as wire
 else:
-    wire = Later("nanny_ops.protocol.user")
+    wire = LazyModule("nanny_ops.protocol.user")
 
 
 class UserCalls(Calls):
@@ -24,10 +24,10 @@ class UserCalls(Calls):
 
     def user(self, email: str) -> wire.User:
         """Show the account of an address. Raises NotFound, Forbidden."""
-        found = self.users(1, email=email)
-        if not found:
+        users = self.users(1, email=email)
+        if not users:
             raise NotFound(f"There is no account for {email}.")
-        return found[0]
+        return users[0]
 
     def whose(self, email: str) -> tuple[str, bool]:
         """Return the id of an address's account, and whether it is one's own. Raises NotFound, Forbidden."""

@@ -5,9 +5,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Literal
 
-from nanny_ops.client.api_error import LONGEST_WAIT, refusal, wait_of
+from nanny_ops.client.api_error import MAX_WAIT, refusal, wait_of
 from nanny_ops.client.call import segment
-from nanny_ops.client.lazy_module import Later
+from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.errors import RateLimited, Unauthorized, Unavailable, Unreachable
 from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol.realtime import HEARTBEAT, SILENCE
@@ -16,7 +16,7 @@ from nanny_ops.protocol.sse import Reader
 if TYPE_CHECKING:
     from nanny_ops.protocol import watch as wire
 else:
-    wire = Later("nanny_ops.protocol.watch")
+    wire = LazyModule("nanny_ops.protocol.watch")
 
 StreamNoun = Literal["orders", "patches", "patch-batches", "reboots", "updates", "playbook-runs"]
 #: An event's name and its data; an empty name where for a while only heartbeats came.
@@ -56,7 +56,7 @@ class WatchCalls:
 
     def _follow(self, path: str, lost: Callable[[str, float], None]) -> Iterator[Event]:
         reader, failures = Reader(), 0
-        why, last = ENDED, self._clock()
+        reason, last = ENDED, self._clock()
         while failures < STREAM_TRIES:
             polled_at = 0.0
             try:
@@ -68,17 +68,17 @@ class WatchCalls:
                     yield name, data
                     if name == wire.END:
                         return
-                why = ENDED
+                reason = ENDED
             except httpx.TransportError as error:
-                why = str(error) or type(error).__name__
+                reason = str(error) or type(error).__name__
             except (Unavailable, RateLimited) as error:
-                why, polled_at = error.message, min(LONGEST_WAIT, wait_of(error))
+                reason, polled_at = error.message, min(MAX_WAIT, wait_of(error))
             failures += 1
             pause = max(polled_at, min(STREAM_PAUSE, 2.0 ** (failures - 1)) * (0.5 + self._jitter() / 2))
-            lost(why, pause)
+            lost(reason, pause)
             self._sleep(pause)
             reader = Reader(reader.last_id)
-        raise Unreachable(f"{self.url} cannot be reached: {why}.")
+        raise Unreachable(f"{self.url} cannot be reached: {reason}.")
 
     def wait(self, order_id: str) -> None:
         """Return when an order of any kind has ended. Raises as :meth:`watch`."""

@@ -41,8 +41,10 @@ class Findings:
 
     def _observed(self) -> list[str]:
         """Return the observations, except log messages beside a cause, which are mostly its effects."""
-        shown = [verdict for verdict in self.observations if not (self.causes and verdict.rule.probe == "log_message")]
-        return [verdict.render(verdict.rule.title) for verdict in shown]
+        visible = [
+            verdict for verdict in self.observations if not (self.causes and verdict.rule.probe == "log_message")
+        ]
+        return [verdict.render(verdict.rule.title) for verdict in visible]
 
     def _found(self) -> Diagnosis:
         causes = [self._with_effects(verdict) for verdict in self.causes[:MAX_CAUSES]]

@@ -27,7 +27,7 @@ from nanny_ops.protocol.clock import now
 
 log = logging.getLogger(__name__)
 #: Seconds to wait before exiting after a failed start: the socket restarts the helper at once while a client waits.
-DAMPING = 5.0
+RESTART_DELAY = 5.0
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -60,7 +60,7 @@ def serve(config: Path | None, environ: MutableMapping[str, str], pause: Callabl
             user = find_allowed_user(settings.user)
             file_ownership.make_folder(settings.state_dir)
         except SettingsError:
-            pause(DAMPING)
+            pause(RESTART_DELAY)
             raise
         keyring = Keyring(settings.trusted_keys_file, settings.state_dir / pinned_keys.NAME, now)
         authorizer = Authorizer(settings.policy_file, keyring, now)

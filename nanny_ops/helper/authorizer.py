@@ -19,7 +19,7 @@ from nanny_ops.helper.keyring import Keyring, Verify
 from nanny_ops.machine import signature
 from nanny_ops.machine.frame import PROTOCOL, SCRIPT_CAP
 from nanny_ops.machine.plan import HookScript, Plan
-from nanny_ops.machine.policy import HOST, INVESTIGATION, MOST_SIGNERS, READING, UPDATE, Policy, report
+from nanny_ops.machine.policy import HOST, INVESTIGATION, MAX_SIGNERS, READING, UPDATE, Policy, report
 from nanny_ops.machine.policy import load as load_policy
 from nanny_ops.machine.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.verbs import (
@@ -37,24 +37,24 @@ from nanny_ops.machine.verbs import (
 )
 from nanny_ops.protocol import drain, restart
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch import LONGEST_TIMEOUT, OUTPUT_CAP
-from nanny_ops.protocol.probe import MOST_PROBES
-from nanny_ops.protocol.prune import LONGEST_TIMEOUT as LONGEST_PRUNE
-from nanny_ops.protocol.prune import MOST_SNAPSHOTS
-from nanny_ops.protocol.reboot import LONGEST_TIMEOUT as LONGEST_REBOOT
-from nanny_ops.protocol.reboot import SHORTEST_TIMEOUT
+from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
+from nanny_ops.protocol.probe import MAX_PROBES
+from nanny_ops.protocol.prune import MAX_SNAPSHOTS
+from nanny_ops.protocol.prune import MAX_TIMEOUT as LONGEST_PRUNE
+from nanny_ops.protocol.reboot import MAX_TIMEOUT as LONGEST_REBOOT
+from nanny_ops.protocol.reboot import MIN_TIMEOUT
 from nanny_ops.protocol.release import is_version
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, SigningKey, decode, release_message, script_message
 from nanny_ops.protocol.snapshot import PREFIX
 
 #: Valid guest IDs in Proxmox VE.
-LEAST_VMID, LARGEST_VMID = 100, 999_999_999
+MIN_VMID, MAX_VMID = 100, 999_999_999
 #: Maximum number of arguments, bytes per argument (the kernel's limit), and bytes in total.
-MOST_WORDS, LONGEST_WORD, WORDS_CAP = 2200, 128 * 1024 - 1, 384 * 1024
+MAX_WORDS, MAX_WORD, WORDS_CAP = 2200, 128 * 1024 - 1, 384 * 1024
 #: Maximum number of hooks per job.
-MOST_HOOKS = 16
+MAX_HOOKS = 16
 #: Maximum length of the reason for a reboot.
-LONGEST_REASON = 1024
+MAX_REASON = 1024
 #: The line with which a script says that it changes nothing when its first argument is --dry-run.
 DRY_RUN_MARK = b"# nanny-ops: dry-run"
 _ID, _CLAIM = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"), re.compile(r"[A-Za-z0-9._-]{0,64}")
@@ -73,7 +73,7 @@ def check_shape(job: Job) -> None:
     check_id(job.job_id)
     if not _CLAIM.fullmatch(job.claim):
         raise _refusal("The claim is malformed.")
-    if job.vmid is not None and not LEAST_VMID <= job.vmid <= LARGEST_VMID:
+    if job.vmid is not None and not MIN_VMID <= job.vmid <= MAX_VMID:
         raise _refusal(f"{job.vmid} is not the ID of a guest.")
     if not job.timeout_seconds >= 1:
         raise _refusal("The time limit is out of bounds.")
@@ -81,23 +81,23 @@ def check_shape(job: Job) -> None:
         case ScriptJob():
             _check_script(job)
         case RebootJob():
-            if not SHORTEST_TIMEOUT <= job.timeout_seconds <= LONGEST_REBOOT or len(job.reason) > LONGEST_REASON:
+            if not MIN_TIMEOUT <= job.timeout_seconds <= LONGEST_REBOOT or len(job.reason) > MAX_REASON:
                 raise _refusal("The time limit or the reason is out of bounds.")
         case PruneJob():
             _check_prune(job)
         case RestartJob():
-            if (problem := restart.unit_problem(job.unit)) or job.timeout_seconds > restart.LONGEST_TIMEOUT:
+            if (problem := restart.unit_problem(job.unit)) or job.timeout_seconds > restart.MAX_TIMEOUT:
                 raise _refusal(problem or "The time limit is out of bounds.")
 
 
 def _check_script(job: ScriptJob) -> None:
-    if job.timeout_seconds > LONGEST_TIMEOUT or not 1 <= job.output_cap <= OUTPUT_CAP:
+    if job.timeout_seconds > MAX_TIMEOUT or not 1 <= job.output_cap <= OUTPUT_CAP:
         raise _refusal("The time limit or the output's limit is out of bounds.")
     if len(job.script) > SCRIPT_CAP:
         raise _refusal(f"A script of {len(job.script)} bytes is too large.")
     if hashlib.sha256(job.script).hexdigest() != job.sha256:
         raise _refusal("The script is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
-    _check_words(job.argv)
+    _check_arguments(job.argv)
     if job.dry_run and job.argv[:1] != ["--dry-run"]:
         raise _refusal("The first argument of a dry run must be --dry-run.")
     if job.plan is not None:
@@ -106,31 +106,31 @@ def _check_script(job: ScriptJob) -> None:
 
 def _check_plan(plan: Plan, dry_run: bool) -> None:
     """Refuse hooks and probes out of bounds; a dry run changes nothing, so it has none."""
-    if len(plan.hooks) > MOST_HOOKS or len(plan.probes) > MOST_PROBES or (dry_run and plan.hooks):
+    if len(plan.hooks) > MAX_HOOKS or len(plan.probes) > MAX_PROBES or (dry_run and plan.hooks):
         raise _refusal("Too many hooks or probes, or a dry run has hooks.")
-    if not 0 <= plan.bake_seconds <= LONGEST_TIMEOUT or plan.backup_max_age_hours < 0:
+    if not 0 <= plan.bake_seconds <= MAX_TIMEOUT or plan.backup_max_age_hours < 0:
         raise _refusal("The plan's times are out of bounds.")
     if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", plan.backup_storage):
         raise _refusal("The backup's storage is malformed.")
     for hook in plan.hooks:
-        if len(hook.script) > SCRIPT_CAP or not 1 <= hook.timeout_seconds <= LONGEST_TIMEOUT:
+        if len(hook.script) > SCRIPT_CAP or not 1 <= hook.timeout_seconds <= MAX_TIMEOUT:
             raise _refusal("A hook is too large, or its time limit is out of bounds.")
         if hashlib.sha256(hook.script).hexdigest() != hook.sha256:
             raise _refusal("A hook is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
-        _check_words(hook.argv)
+        _check_arguments(hook.argv)
     if any(probe.kind == "command" for probe in plan.probes):
         raise _refusal("Probe commands are unsigned; use a hook instead.")
 
 
-def _check_words(argv: list[str]) -> None:
+def _check_arguments(argv: list[str]) -> None:
     sizes = [len(word.encode()) for word in argv]
-    if len(sizes) > MOST_WORDS or max(sizes, default=0) > LONGEST_WORD or sum(sizes) > WORDS_CAP:
+    if len(sizes) > MAX_WORDS or max(sizes, default=0) > MAX_WORD or sum(sizes) > WORDS_CAP:
         raise _refusal("The script's arguments are too long.")
     if any("\0" in word for word in argv):
         raise _refusal("The script's arguments contain a NUL character.")
 
 
-def _demand_dry(job: ScriptJob) -> None:
+def _require_dry_run_support(job: ScriptJob) -> None:
     """Refuse a dry run while changes are forbidden, unless the signed script supports it. Raises VerbRefused.
 
     A script that ignores --dry-run would make changes, and starting a guest is a change too.
@@ -155,7 +155,7 @@ def check_update(verb: StageUpdate | SwitchUpdate | ConfirmUpdate | EndUpdate) -
 
 
 def _check_prune(job: PruneJob) -> None:
-    if not 1 <= len(job.snapshots) <= MOST_SNAPSHOTS or job.timeout_seconds > LONGEST_PRUNE:
+    if not 1 <= len(job.snapshots) <= MAX_SNAPSHOTS or job.timeout_seconds > LONGEST_PRUNE:
         raise _refusal("Too many snapshots or none, or the time limit is out of bounds.")
     for snapshot in job.snapshots:
         if not _SNAPSHOT.fullmatch(snapshot.name):
@@ -202,17 +202,17 @@ class Authorizer:
         for sha256 in (job.sha256, *(hook.sha256 for hook in hooks)):
             if forbidden := policy.refuses(mode=mode, target=target, sha256=sha256):
                 raise _refusal(forbidden)
-        if late := policy.mistimed(self.now(), dry_run=job.dry_run):
+        if late := policy.refuses_time(self.now(), dry_run=job.dry_run):
             raise _refusal(late)
         if job.dry_run and (policy.refuses(mode="apply", target=target, sha256=job.sha256) or self._is_closed(policy)):
-            _demand_dry(job)
+            _require_dry_run_support(job)
         trusted, most = {key.public_key for key in keys.values()}, policy.threshold
         signed = [replace(hook, signatures=self._signed(hook, trusted, most), threshold=most) for hook in hooks]
         plan = replace(job.plan, hooks=signed) if job.plan else None
         return replace(job, signatures=self._signed(job, trusted, most), threshold=most, plan=plan)
 
     def _is_closed(self, policy: Policy) -> bool:
-        return bool(policy.mistimed(self.now(), dry_run=False))
+        return bool(policy.refuses_time(self.now(), dry_run=False))
 
     def authorize_release(self, order: StageUpdate) -> StageUpdate:
         """Return the order with only its valid signatures. Raises VerbRefused, with the order's outcome."""
@@ -222,13 +222,13 @@ class Authorizer:
             trusted = {key.public_key for key in self.keyring.trusted(policy).values()}
         except SettingsError as error:
             raise _refusal(error.message) from error
-        late = policy.refuses_operation(UPDATE, HOST) or policy.mistimed(self.now(), dry_run=False)
+        late = policy.refuses_operation(UPDATE, HOST) or policy.refuses_time(self.now(), dry_run=False)
         if late:
             raise _refusal(late)
         if not is_version(order.version) or not order.path.startswith("/") or "\0" in order.path:
             raise _refusal("The release's version or file is malformed.")
         message = partial(release_message, order.release_id, order.sha256)
-        good = self._counted(order.signatures, message, trusted, policy.threshold)
+        good = self._valid_signatures(order.signatures, message, trusted, policy.threshold)
         return replace(order, signatures=good, threshold=policy.threshold)
 
     def permit_switch(self, verb: SwitchUpdate) -> None:
@@ -242,20 +242,20 @@ class Authorizer:
             policy = self.policy()
         except SettingsError as error:
             raise _refusal(error.message) from error
-        if forbidden := policy.refuses_operation(operation, target) or policy.mistimed(self.now(), dry_run=False):
+        if forbidden := policy.refuses_operation(operation, target) or policy.refuses_time(self.now(), dry_run=False):
             raise _refusal(forbidden)
 
     def policy(self) -> Policy:
         """Return the owner's current policy; without a file, only read-only work is allowed. Raises SettingsError."""
         if not self.policy_file.exists():
             return READING
-        file_ownership.demand(self.policy_file)
+        file_ownership.check_path(self.policy_file)
         return load_policy(str(self.policy_file))
 
     def authorize_step(self, request: RunStep) -> RunStep:
         """Return the request with the policy's limits; commands are parsed where they run. Raises VerbRefused."""
         kind, vmid = request.scope.type, request.scope.vmid
-        if not (vmid is None if kind == "node" else LEAST_VMID <= (vmid or 0) <= LARGEST_VMID):
+        if not (vmid is None if kind == "node" else MIN_VMID <= (vmid or 0) <= MAX_VMID):
             raise _refusal(f"{vmid} is not the ID of a {kind}.")
         try:
             policy = self.policy()
@@ -294,19 +294,21 @@ class Authorizer:
             raise _refusal(error.message) from error
 
     def _signed(self, job: ScriptJob | HookScript, trusted: Collection[str], threshold: int) -> list[KeySignature]:
-        return self._counted(job.signatures, partial(script_message, job.script_id, job.sha256), trusted, threshold)
+        return self._valid_signatures(
+            job.signatures, partial(script_message, job.script_id, job.sha256), trusted, threshold
+        )
 
-    def _counted(
+    def _valid_signatures(
         self, signatures: list[KeySignature], text: Callable[[], bytes], trusted: Collection[str], threshold: int
     ) -> list[KeySignature]:
         good, bad = dict[str, KeySignature](), False
-        offered = [item for item in signatures[: 2 * MOST_SIGNERS] if item.public_key in trusted]
+        offered = [item for item in signatures[: 2 * MAX_SIGNERS] if item.public_key in trusted]
         try:
             message = text()
             for item in offered:
                 if len(good) >= threshold or item.public_key in good:
                     continue
-                if self._holds(item, message):
+                if self._is_valid(item, message):
                     good[item.public_key] = item
                 else:
                     bad = True
@@ -317,10 +319,10 @@ class Authorizer:
             raise _refusal(f"{len(good)} of {threshold} keys that root trusts have signed this.", outcome)
         return list(good.values())
 
-    def _holds(self, signature: KeySignature, message: bytes) -> bool:
+    def _is_valid(self, signature: KeySignature, message: bytes) -> bool:
         key = decode(signature.public_key, KEY_SIZE, "public_key")
-        made = decode(signature.signature, SIGNATURE_SIZE, "signature")
-        return self.verify(VerifySignature(public_key=key, message=message, signature=made)).valid
+        raw_signature = decode(signature.signature, SIGNATURE_SIZE, "signature")
+        return self.verify(VerifySignature(public_key=key, message=message, signature=raw_signature)).valid
 
 
 def _refusal(sentence: str, outcome: Outcome = Outcome.REFUSED) -> VerbRefused:

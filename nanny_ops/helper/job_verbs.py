@@ -16,10 +16,10 @@ from nanny_ops.machine.verbs import DeleteJob, GetJob, Job, JobPhase, JobState, 
 
 log = logging.getLogger(__name__)
 #: Maximum number of job directories; each may hold two outputs.
-MOST_JOBS = 256
+MAX_JOBS = 256
 #: Number of striped locks: verbs of one job are serialized and rarely wait for another job's.
 LOCKS = 64
-_OVER = frozenset({JobPhase.DONE, JobPhase.LOST})
+_FINAL_PHASES = frozenset({JobPhase.DONE, JobPhase.LOST})
 #: Modes that let the daemon read a job's two outputs, by name, and nothing else.
 _FOLDER_MODE, _OUTPUT_MODE = 0o710, 0o640
 #: Maximum number of IDs; the oldest are dropped.
@@ -98,7 +98,7 @@ class JobVerbs:
         state = adopt(self._jobs_dir, job_id) or get_state(self._jobs_dir, job_id)
         if isinstance(verb, StartJob):
             return self._start(verb.job, state)
-        if isinstance(verb, DeleteJob) and state.phase in _OVER:
+        if isinstance(verb, DeleteJob) and state.phase in _FINAL_PHASES:
             self._completed.add(job_id)
         log.info("event=verb_done verb=%s job=%s", type(verb).__name__, job_id)
         return self._perform(verb, jobs_dir=self._jobs_dir)
@@ -117,8 +117,8 @@ class JobVerbs:
         return self._perform(StartJob(job=authorized), jobs_dir=self._jobs_dir)
 
     def _find_room(self) -> None:
-        if self._jobs_dir.exists() and sum(1 for _ in self._jobs_dir.iterdir()) >= MOST_JOBS:
-            raise DiskFull(f"{MOST_JOBS} jobs have not been collected; no more are started.")
+        if self._jobs_dir.exists() and sum(1 for _ in self._jobs_dir.iterdir()) >= MAX_JOBS:
+            raise DiskFull(f"{MAX_JOBS} jobs have not been collected; no more are started.")
 
     def _share(self, state: JobState) -> JobState:
         if state.phase is not JobPhase.ABSENT:
@@ -130,15 +130,15 @@ def share(jobs_dir: Path, job_id: str, gid: int) -> None:
     """Let a group read a job's outputs, even after an interrupted start. Raises OSError."""
     folder = jobs_dir / job_id
     for path in (jobs_dir, folder):
-        _open_to(path, _FOLDER_MODE, gid)
+        _grant_group(path, _FOLDER_MODE, gid)
     for name in ("stdout", "stderr"):
-        _open_to(folder / name, _OUTPUT_MODE, gid)
+        _grant_group(folder / name, _OUTPUT_MODE, gid)
 
 
-def _open_to(path: Path, mode: int, gid: int) -> None:
+def _grant_group(path: Path, mode: int, gid: int) -> None:
     try:
-        found = path.lstat()
-        if (found.st_gid, found.st_mode & 0o7777) != (gid, mode):
+        stat = path.lstat()
+        if (stat.st_gid, stat.st_mode & 0o7777) != (gid, mode):
             os.chown(path, -1, gid, follow_symlinks=False)
             path.chmod(mode)
     except FileNotFoundError:

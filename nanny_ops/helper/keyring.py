@@ -18,7 +18,7 @@ from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.trusted_keys import TrustedKey, read_local, usable
 from nanny_ops.machine.verbs import SignatureCheck, VerifySignature
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.signature import MOST_KEYS, SIGNATURE_SIZE, SigningKey, decode
+from nanny_ops.protocol.signature import MAX_KEYS, SIGNATURE_SIZE, SigningKey, decode
 
 log = logging.getLogger(__name__)
 #: The source of the trusted keys.
@@ -53,7 +53,7 @@ class Keyring:
                 outcome=Outcome.SIGNATURE_MISSING.value,
             )
         if self.source == FILE:
-            file_ownership.demand(self._owners_file)
+            file_ownership.check_path(self._owners_file)
             return usable(read_local(str(self._owners_file)) or [], policy)
         return usable(self._read(), policy)
 
@@ -62,7 +62,7 @@ class Keyring:
 
         Raises SettingsError, MachineError, and VerbRefused if no key is trusted.
         """
-        if len(offered) > MOST_KEYS:
+        if len(offered) > MAX_KEYS:
             raise VerbRefused(f"{len(offered)} keys are more than a team may have.")
         if self.source == REGISTRATION:
             with self._lock:
@@ -75,7 +75,7 @@ class Keyring:
         try:
             word = next(rules)
             while True:
-                word = rules.send(self._holds(word))
+                word = rules.send(self._is_valid(word))
         except StopIteration as end:
             learned: list[TrustedKey] = end.value
         except ValidationFailed as error:
@@ -84,22 +84,22 @@ class Keyring:
             self._pinned.save(learned)
             log.warning("event=keys_changed trusted=%s", ",".join(usable(learned, policy)))
 
-    def _holds(self, word: key_trust.EndorsementCheck) -> bool:
+    def _is_valid(self, word: key_trust.EndorsementCheck) -> bool:
         try:
-            made = decode(word.signature, SIGNATURE_SIZE, "signature")
-            verb = VerifySignature(public_key=word.key.raw, message=word.message, signature=made)
+            raw_signature = decode(word.signature, SIGNATURE_SIZE, "signature")
+            verb = VerifySignature(public_key=word.key.raw, message=word.message, signature=raw_signature)
             return self._verify(verb).valid
         except (MachineError, ValidationFailed) as error:
-            return _doubted(word, error)
+            return _log_rejected(word, error)
 
     def _read(self) -> list[TrustedKey]:
-        file_ownership.demand(self._pinned.path)
+        file_ownership.check_path(self._pinned.path)
         try:
             return self._pinned.load() or []
         except TrustedKeysBroken as error:
             raise SettingsError(error.message) from error
 
 
-def _doubted(word: key_trust.EndorsementCheck, error: NannyError) -> bool:
+def _log_rejected(word: key_trust.EndorsementCheck, error: NannyError) -> bool:
     log.warning("event=endorsement_unchecked key=%s reason=%r", word.key.key_id, error.message)
     return False

@@ -23,7 +23,7 @@ MAX_CONCURRENT = 16
 #: Timeout in seconds for receiving a whole verb, and for sending its reply.
 TIMEOUT = 10.0
 #: Idle seconds after which a replaced helper exits: the other version's daemon needs five to start.
-SOON = 1.0
+REPLACED_IDLE = 1.0
 #: The first file descriptor that systemd passes.
 FIRST_DESCRIPTOR = 3
 _CREDENTIALS = struct.Struct("3i")
@@ -75,20 +75,20 @@ class Server:
         permits: Callable[[Peer], bool],
         *,
         idle: float,
-        patience: float = TIMEOUT,
+        timeout: float = TIMEOUT,
         room: int = MAX_CONCURRENT,
         peer_of: Callable[[socket.socket], Peer] = peer_of,
         clock: Callable[[], float] = time.monotonic,
         replaced: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Store the verb handler and the allowed user; ``idle`` and ``patience`` are seconds.
+        """Store the verb handler and the allowed user; ``idle`` and ``timeout`` are seconds.
 
         ``replaced`` returns whether another version should serve from now on.
         """
         self._replaced = replaced
         self._listener, self._do, self._permits, self._peer_of = listener, do, permits, peer_of
-        self._idle, self._patience, self._clock = idle, patience, clock
-        self._room, self._busy, self._lock = room, 0, threading.Lock()
+        self._idle, self._timeout, self._clock = idle, timeout, clock
+        self._slots, self._busy, self._lock = room, 0, threading.Lock()
 
     def serve(self) -> None:
         """Serve until idle for ``idle`` seconds, or for one second once replaced.
@@ -98,7 +98,9 @@ class Server:
         """
         quiet_since = self._clock()
         self._listener.settimeout(min(self._idle, 1.0))
-        while self._busy or self._clock() - quiet_since < (min(self._idle, SOON) if self._replaced() else self._idle):
+        while self._busy or self._clock() - quiet_since < (
+            min(self._idle, REPLACED_IDLE) if self._replaced() else self._idle
+        ):
             try:
                 connection, _ = self._listener.accept()
             except TimeoutError:
@@ -112,20 +114,20 @@ class Server:
         peer = self._peer_of(connection)
         reason = "" if self._permits(peer) else "this user is not allowed"
         with self._lock:
-            reason = reason or ("too many concurrent requests" if self._busy >= self._room else "")
+            reason = reason or ("too many concurrent requests" if self._busy >= self._slots else "")
             self._busy += not reason
         if reason:
             log.warning("event=peer_refused pid=%d uid=%d reason=%r", peer.pid, peer.uid, reason)
             connection.close()
             return False
-        threading.Thread(target=self._attend, args=(connection, peer), daemon=True).start()
+        threading.Thread(target=self._handle, args=(connection, peer), daemon=True).start()
         return True
 
-    def _attend(self, connection: socket.socket, peer: Peer) -> None:
+    def _handle(self, connection: socket.socket, peer: Peer) -> None:
         try:
             with connection:
                 frame = self._reply(connection, peer)
-                connection.settimeout(self._patience)
+                connection.settimeout(self._timeout)
                 connection.sendall(frame)
         except OSError as error:  # the client is gone; started work continues
             log.info("event=peer_gone pid=%d uid=%d reason=%r", peer.pid, peer.uid, str(error))
@@ -162,26 +164,26 @@ class Server:
             return error
 
     def _frame(self, connection: socket.socket) -> bytes:
-        ends = self._clock() + self._patience
-        size = HEAD.unpack(self._exactly(connection, HEAD.size, ends))[0]
+        ends = self._clock() + self._timeout
+        size = HEAD.unpack(self._read_exactly(connection, HEAD.size, ends))[0]
         if size > VERB_CAP:
             raise VerbRefused(f"A verb of {size} bytes is too large.")
-        return self._exactly(connection, size, ends)
+        return self._read_exactly(connection, size, ends)
 
-    def _exactly(self, connection: socket.socket, size: int, ends: float) -> bytes:
+    def _read_exactly(self, connection: socket.socket, size: int, ends: float) -> bytes:
         """Read exactly this many bytes before one deadline, which a slow sender cannot extend."""
-        found = bytearray()
-        while len(found) < size:
+        buffer = bytearray()
+        while len(buffer) < size:
             left = ends - self._clock()
             connection.settimeout(max(left, 0.001))
             try:
-                piece = connection.recv(min(65536, size - len(found))) if left > 0 else b""
+                piece = connection.recv(min(65536, size - len(buffer))) if left > 0 else b""
             except TimeoutError:
                 piece = b""
             if not piece:
-                raise VerbRefused(f"Request truncated: {len(found)} of {size} bytes received.")
-            found += piece
-        return bytes(found)
+                raise VerbRefused(f"Request truncated: {len(buffer)} of {size} bytes received.")
+            buffer += piece
+        return bytes(buffer)
 
 
 def inherited_listener(environ: MutableMapping[str, str], pid: int, first: int = FIRST_DESCRIPTOR) -> socket.socket:
@@ -191,15 +193,15 @@ def inherited_listener(environ: MutableMapping[str, str], pid: int, first: int =
     if named != str(pid) or count != "1":
         raise SettingsError("The helper is started by its socket: systemctl start nanny-agent-helper.socket")
     try:
-        found = socket.socket(fileno=first)
+        listener = socket.socket(fileno=first)
     except OSError as error:
         raise SettingsError(f"The passed file descriptor is not a socket: {error.strerror}.") from error
-    if (found.family, found.type) != (socket.AF_UNIX, socket.SOCK_STREAM) or not _listens(found):
-        found.close()
+    if (listener.family, listener.type) != (socket.AF_UNIX, socket.SOCK_STREAM) or not _listens(listener):
+        listener.close()
         raise SettingsError("The passed socket is not a listening unix stream socket.")
-    found.set_inheritable(False)
-    return found
+    listener.set_inheritable(False)
+    return listener
 
 
-def _listens(found: socket.socket) -> bool:
-    return bool(found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+def _listens(listener: socket.socket) -> bool:
+    return bool(listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))

@@ -85,7 +85,7 @@ class Settings:
         """Return how jobs reach Proxmox VE, None without a token. Raises SettingsError."""
         if not self.pve_token_file.exists():
             return None
-        file_ownership.demand(self.pve_token_file)
+        file_ownership.check_path(self.pve_token_file)
         if self.pve_token_file.stat().st_mode & 0o077:
             raise SettingsError(f"{self.pve_token_file} holds a token; only root may read it (chmod 600).")
         try:
@@ -93,8 +93,8 @@ class Settings:
         except (OSError, ValueError) as error:
             raise SettingsError(f"The token in {self.pve_token_file} cannot be read: {error}") from error
         ca_file = "" if self.pve_fingerprint else str(self.pve_ca_file)
-        found = ProxmoxAccess(url=self.pve_url, token=token, ca_file=ca_file, fingerprint=self.pve_fingerprint)
-        return JobAccess(access=found)
+        access = ProxmoxAccess(url=self.pve_url, token=token, ca_file=ca_file, fingerprint=self.pve_fingerprint)
+        return JobAccess(access=access)
 
 
 def load(path: Path | None) -> Settings:
@@ -110,7 +110,7 @@ def load(path: Path | None) -> Settings:
 def _table(path: Path, *, must_exist: bool) -> dict[str, Any]:
     if not must_exist and not path.exists():
         return {}
-    file_ownership.demand(path)
+    file_ownership.check_path(path)
     try:
         return toml_file.read(path.read_bytes(), [row.key for row in SETTINGS])
     except (OSError, ValueError) as error:

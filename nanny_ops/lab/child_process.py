@@ -33,7 +33,7 @@ class Child:
         """Return whether it still runs."""
         return self._process.poll() is None
 
-    def said(self) -> str:
+    def output(self) -> str:
         """Return what it has written so far."""
         return self.log.read_text(errors="replace")
 
@@ -41,11 +41,11 @@ class Child:
         """Return the first line that holds a text, within ``deadline`` seconds. Raises MachineError."""
         ends = time.monotonic() + deadline
         while time.monotonic() < ends:
-            for line in self.said().splitlines():
+            for line in self.output().splitlines():
                 if pattern in line:
                     return line
             if not self.running:
-                raise MachineError(f"{self.name} ended early; it said:\n{self.said()[-2000:]}")
+                raise MachineError(f"{self.name} ended early; it said:\n{self.output()[-2000:]}")
             time.sleep(0.05)
         raise ProgramTimeout(f"{self.name} did not get ready within {deadline:.0f} seconds; see {self.log}.")
 
@@ -56,7 +56,7 @@ class Child:
         except subprocess.TimeoutExpired:
             raise ProgramTimeout(f"{self.name} did not end within {deadline:.0f} seconds; see {self.log}.") from None
         if code:
-            raise MachineError(f"{self.name} failed; it said:\n{self.said()[-2000:]}")
+            raise MachineError(f"{self.name} failed; it said:\n{self.output()[-2000:]}")
 
     def end(self, grace: float = GRACE) -> None:
         """End it, by force when it has not ended ``grace`` seconds after the request."""

@@ -43,8 +43,8 @@ def folder(cache: Path) -> Path:
 
 def records(cache: Path) -> list[LabRecord]:
     """Return the labs that have a record."""
-    found = (json.loads(path.read_text()) for path in sorted(folder(cache).glob("*.json")))
-    return [LabRecord(**entry) for entry in found]
+    entries = (json.loads(path.read_text()) for path in sorted(folder(cache).glob("*.json")))
+    return [LabRecord(**entry) for entry in entries]
 
 
 def purge(cache: Path) -> list[str]:

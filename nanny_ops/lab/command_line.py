@@ -110,10 +110,10 @@ class Grammar:
         form = self.forms[command]
         if name in form.options:
             return name in form.flags
-        found = lookup(command, name) if form.open_options else None
-        if found is None:
+        option = lookup(command, name) if form.open_options else None
+        if option is None:
             raise Refused(self._with_usage(f"Unknown option: {name}\n400 unable to parse option", command))
-        return found
+        return option
 
     def _value(self, name: str, queue: list[str], command: str, *, flag: bool) -> str:
         if flag and not (queue and queue[0] in {"0", "1"}):

@@ -37,7 +37,7 @@ class Progress:
 
     name: str
     output: Path
-    began: float = field(default_factory=time.monotonic)
+    start_time: float = field(default_factory=time.monotonic)
     reported: tuple[str, float] = ("", 0.0)
 
     def report(self) -> None:
@@ -46,7 +46,7 @@ class Progress:
         now = time.monotonic()
         if phase and (phase != self.reported[0] or now - self.reported[1] >= INTERVAL):
             self.reported = (phase, now)
-            log.info("%s: %s%s, %.0f s", self.name, phase, detail, now - self.began)
+            log.info("%s: %s%s, %.0f s", self.name, phase, detail, now - self.start_time)
 
     def _phase(self) -> tuple[str, str]:
         lines = self.output.read_text(errors="replace").splitlines()
@@ -80,5 +80,5 @@ def debootstrap(root: Path, suite: str, mirror: str, packages: tuple[str, ...] =
         )
     if done.timed_out or done.exit_code != 0:
         message = (done.stdout + b"\n" + done.stderr).decode(errors="replace").strip()[-800:]
-        how = f"not done within {BUILD_DEADLINE:.0f} s" if done.timed_out else f"exit code {done.exit_code}"
-        raise MachineError(f"debootstrap failed for Debian {suite}, {how}: {message}")
+        reason = f"not done within {BUILD_DEADLINE:.0f} s" if done.timed_out else f"exit code {done.exit_code}"
+        raise MachineError(f"debootstrap failed for Debian {suite}, {reason}: {message}")

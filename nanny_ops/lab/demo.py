@@ -38,7 +38,7 @@ EMAIL = "admin@example.com"
 #: What the owner of the nodes allows: without a word of theirs there would be dry runs only.
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
 #: Seconds that each wait may take before the demo gives up and says where it was.
-PATIENCE = 120
+TIMEOUT = 120
 #: What the docs recommend beside the role PVEAuditor.
 PRIVILEGES = frozenset(
     {
@@ -91,7 +91,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     logging.getLogger("httpx").setLevel(logging.WARNING)
     home = Path(tempfile.mkdtemp(prefix="nanny-demo-"))
     try:
-        _play(home, once=options.once, port=options.port)
+        _run(home, once=options.once, port=options.port)
     except KeyboardInterrupt:
         print("\nEnding; everything the demo made is being removed.", flush=True)
     except (NannyError, httpx.HTTPError) as error:
@@ -108,38 +108,38 @@ def running(home: Path, port: int, settings: Mapping[str, str]) -> Iterator[Demo
     programs = Path(sys.executable).parent
     cleanup.purge(cache_dir(dict(os.environ)))
     with nursery(home) as children:
-        _say("Starting the control plane (SQLite, one process)")
+        _print("Starting the control plane (SQLite, one process)")
         stage = _control_plane(home, programs, children, port, settings)
         lab = Lab(_plan(), home, whole=False)
         image = _image_later(lab)
         with contextlib.closing(stage.http), lab:
             lab.cluster.storages["local"].kind = "btrfs"  # a directory has no snapshots
-            _introduce(lab)
+            _print_intro(lab)
             _enrol(stage, lab, children)
             _add_containers(lab, image)
             _await_guests(stage, lab)
             yield Demo(stage, lab, children)
 
 
-def _play(home: Path, *, once: bool, port: int) -> None:
+def _run(home: Path, *, once: bool, port: int) -> None:
     with running(home, port, {}) as demo:
         stage, lab = demo.stage, demo.lab
         _show_fleet(stage)
         vmid = min(lab.real_vmids() or [guest.vmid for guest in lab.cluster.list_guests(kind="lxc")])
         for mode in ("dry-run", "apply"):
             _order(stage, vmid, mode)
-        _say(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
+        _print(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
         if not once:
-            _say("Checking the other containers for updates, for the console")
+            _print("Checking the other containers for updates, for the console")
             demo_tour.prepare_question(stage.http, lab)
-            _stay(stage, vmid, demo.children, demo_tour.prepare(stage.http, lab))
+            _wait_for_interrupt(stage, vmid, demo.children, demo_tour.prepare(stage.http, lab))
 
 
 def _plan() -> LabPlan:
     missing = lxc.missing()
     if not missing:
         return PLAN
-    _say("Real containers are not possible here, the guests are SIMULATED: " + " ".join(missing))
+    _print("Real containers are not possible here, the guests are SIMULATED: " + " ".join(missing))
     return LabPlan(nodes=PLAN.nodes, guests=PLAN.guests, real=0)
 
 
@@ -157,7 +157,7 @@ def _add_containers(lab: Lab, image: "Future[Path] | None") -> None:
     if image is None:
         return
     if not image.done():
-        _say("Waiting for the Debian image of the real containers, which is made once and kept")
+        _print("Waiting for the Debian image of the real containers, which is made once and kept")
     image.result()
     lab.add_containers()
 
@@ -168,15 +168,15 @@ def _control_plane(home: Path, programs: Path, children: Children, port: int, se
     secret = home / "password"
     secret.write_text(password + "\n")
     add = [str(programs / "nanny-ops"), "user", "add", "--email", EMAIL, "--role", "admin", "--password-stdin"]
-    made = children.start("user-add", add, environ, secret)
-    made.await_end(PATIENCE)
-    children.forget(made)
+    child = children.start("user-add", add, environ, secret)
+    child.await_end(TIMEOUT)
+    children.forget(child)
     server = children.start(
         "control-plane", [str(programs / "nanny-ops"), "serve", "--port", str(_free(port))], environ
     )
-    line = server.await_line("nanny-ops listens on", PATIENCE)
+    line = server.await_line("nanny-ops listens on", TIMEOUT)
     url = f"http://127.0.0.1:{line.split()[-1]}"
-    server.await_line("ready", PATIENCE)
+    server.await_line("ready", TIMEOUT)
     http = httpx.Client(base_url=url, timeout=20)
     answer = http.post("/api/auth/login", json={"email": EMAIL, "password": password}).raise_for_status()
     token = answer.json()["access_token"]
@@ -184,16 +184,16 @@ def _control_plane(home: Path, programs: Path, children: Children, port: int, se
     return Stage(home, url, http, token, password, programs)
 
 
-def _introduce(lab: Lab) -> None:
+def _print_intro(lab: Lab) -> None:
     real = lab.real_vmids()
     guests = lab.cluster.list_guests()
     kinds = f"real containers {', '.join(map(str, real))}, the others simulated" if real else "all simulated"
-    _say(f"The lab's Proxmox VE {lab.plan.version} is up: {len(lab.nodes)} nodes, {len(guests)} guests ({kinds})")
+    _print(f"The lab's Proxmox VE {lab.plan.version} is up: {len(lab.nodes)} nodes, {len(guests)} guests ({kinds})")
 
 
 def _enrol(stage: Stage, lab: Lab, children: Children) -> None:
     """Bring one agent per node through the device flow and start it."""
-    _say("Enrolling one agent per node by the device flow: a code is shown, the admin allows it")
+    _print("Enrolling one agent per node by the device flow: a code is shown, the admin allows it")
     _allow_reading(lab)
     token_file = stage.home / "pve-token"
     token_file.write_text(f"{lab.token_id}={lab.token_secret}\n")
@@ -205,12 +205,12 @@ def _enrol(stage: Stage, lab: Lab, children: Children) -> None:
         for name, environ in environs.items()
     }
     for name, child in polling.items():
-        child.await_line("The code is good", PATIENCE)
-        code = _user_code(child.said())
+        child.await_line("The code is good", TIMEOUT)
+        code = _user_code(child.output())
         stage.http.post("/api/auth", json={"action": "authorize", "user_code": code}).raise_for_status()
         print(f"     {name}: code {code} allowed", flush=True)
     for name, child in polling.items():
-        child.await_end(PATIENCE)
+        child.await_end(TIMEOUT)
         children.forget(child)
         children.start(f"agent-{name}", _on(name, [program, "run"]), environs[name])
 
@@ -262,35 +262,35 @@ def _user_code(message: str) -> str:
 
 
 def _await_guests(stage: Stage, lab: Lab) -> None:
-    _say("Waiting until the agents have reported their nodes and guests")
+    _print("Waiting until the agents have reported their nodes and guests")
     wanted = {guest.vmid for guest in lab.cluster.list_guests()}
     running = set(lab.real_vmids())
-    ends = time.monotonic() + PATIENCE
+    ends = time.monotonic() + TIMEOUT
     while time.monotonic() < ends:
         seen = {guest["vmid"]: guest["status"] for guest in _items(stage, "/api/proxmox/guests")}
         missing = wanted - set(seen) | {vmid for vmid in running if seen.get(vmid) != "running"}
         if not missing:
             return
         time.sleep(0.3)
-    raise MachineError(f"guests not reported within {PATIENCE} s: {sorted(missing)}")
+    raise MachineError(f"guests not reported within {TIMEOUT} s: {sorted(missing)}")
 
 
 def _show_fleet(stage: Stage) -> None:
     for noun in ("node", "guest"):
         print(f"\n$ nanny-ops {noun} list", flush=True)
-        show([str(stage.programs / "nanny-ops"), noun, "list"], stage.operator, PATIENCE)
+        show([str(stage.programs / "nanny-ops"), noun, "list"], stage.operator, TIMEOUT)
 
 
 def _order(stage: Stage, vmid: int, mode: str) -> None:
     words = ["patch", "run", "--guest", str(vmid), f"--{mode}", "--watch"]
     print(f"\n$ nanny-ops {' '.join(words)}", flush=True)
-    code = show([str(stage.programs / "nanny-ops"), *words], stage.operator, 3 * PATIENCE)
+    code = show([str(stage.programs / "nanny-ops"), *words], stage.operator, 3 * TIMEOUT)
     newest = _items(stage, "/api/patches")[0]
     if code or newest["status"] not in ENDED or newest["outcome"] not in {"ok", "nothing_to_do"}:
         raise MachineError(f"the {mode} did not end well: {newest['status']}, {newest['outcome']}: {newest['reason']}")
 
 
-def _stay(stage: Stage, vmid: int, children: Children, tour: str) -> None:
+def _wait_for_interrupt(stage: Stage, vmid: int, children: Children, tour: str) -> None:
     print(
         f"""
 The demo stays up until Ctrl-C. Try in another terminal:
@@ -317,7 +317,7 @@ Or open the console in a browser:
     )
     while (dead := children.first_dead()) is None:
         time.sleep(1)
-    raise MachineError(f"{dead.name} has ended; it said:\n{dead.said()[-2000:]}")
+    raise MachineError(f"{dead.name} has ended; it said:\n{dead.output()[-2000:]}")
 
 
 def _items(stage: Stage, path: str) -> list[dict[str, Any]]:
@@ -341,7 +341,7 @@ def _path(*first: Path) -> str:
     return os.pathsep.join([*map(str, first), os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")])
 
 
-def _say(text: str) -> None:
+def _print(text: str) -> None:
     print(f"\n==== {text}", flush=True)
 
 

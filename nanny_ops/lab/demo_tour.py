@@ -11,7 +11,7 @@ from nanny_ops.lab.simulated import Package, SimulatedGuest
 from nanny_ops.machine.run import run
 
 #: Seconds for a batch to end.
-PATIENCE = 300
+TIMEOUT = 300
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
 WINDOW = {"name": "saturday", "cron": "0 2 * * sat", "duration_seconds": 3 * 3600, "time_zone": "UTC"}
 TERMS = {
@@ -29,8 +29,12 @@ PRICES: dict[str, dict[str, float]] = {"node": {"monthly_rate": 300}, "storage":
 def prepare_question(http: httpx.Client, lab: Lab) -> None:
     """Give every second simulated container an update of OpenSSL, and the fleet prices; call it before a dry run."""
     for guest in lab.cluster.list_guests(kind="lxc"):
-        if guest.vmid % 2 == 0 and not guest.template and isinstance(found := lab.guest(guest.vmid), SimulatedGuest):
-            found.write_packages([*found.packages(), *OPENSSL])
+        if (
+            guest.vmid % 2 == 0
+            and not guest.template
+            and isinstance(simulated := lab.guest(guest.vmid), SimulatedGuest)
+        ):
+            simulated.write_packages([*simulated.packages(), *OPENSSL])
     for kind, price in PRICES.items():
         option = {"name": f"any {kind}", "type": kind, "pricing": {"hourly_rate": 0, "currency": "EUR", **price}}
         http.post("/api/supply-catalog", json=option).raise_for_status()
@@ -57,10 +61,10 @@ def prepare(http: httpx.Client, lab: Lab) -> str:
 def run_batch(http: httpx.Client, order: dict[str, Any], select: dict[str, Any]) -> None:
     """Place a batch and wait for its end. Raises MachineError."""
     placed = http.post("/api/patch-batches", json={"order": order, "select": select}).raise_for_status()
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while http.get(placed.headers["Location"]).raise_for_status().json()["state"] != "ended":
         if time.monotonic() > deadline:
-            raise MachineError(f"the batch did not end within {PATIENCE} s")
+            raise MachineError(f"the batch did not end within {TIMEOUT} s")
         time.sleep(0.5)
 
 

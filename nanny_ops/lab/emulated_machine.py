@@ -29,7 +29,7 @@ MODULES = (
 #: Seconds to fetch the kernel, and to make a disk.
 FETCH_DEADLINE, DISK_DEADLINE = 300.0, 120.0
 #: Seconds after which a machine that was not stopped is shut down.
-LONGEST = 3600
+MAX_RUNTIME = 3600
 #: Bytes of a sparse disk, and MiB of memory.
 DISK, MEMORY = 640 << 20, 384
 #: Bytes of a file system in memory, at most.
@@ -105,7 +105,7 @@ class EmulatedMachine:
         """Power it on and return at once."""
         self.socket.unlink(missing_ok=True)
         argv = [
-            *("timeout", str(LONGEST)),  # its creator may be killed
+            *("timeout", str(MAX_RUNTIME)),  # its creator may be killed
             *("qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "max", "-m", str(MEMORY)),
             *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", f"file:{self.console}"),
             *("-kernel", str(self.boot / "kernel"), "-initrd", str(self.boot / "initramfs")),

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.lab.pve import fault
-from nanny_ops.lab.pve.fault import Ask, Bend, Fault, Faults, Refuse, Slow
+from nanny_ops.lab.pve.fault import Fault, FaultRequest, Faults, Interceptor, Refuse, Slow
 from nanny_ops.lab.pve.state.access import Access, Grant
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.node import Node
@@ -18,7 +18,7 @@ from nanny_ops.lab.pve.state.node import Node
 #: Seconds until a client that connects directly to the dropped port is cut off.
 DROP_TIMEOUT = 30.0
 #: Role of an agent whose privileges were removed.
-LESS = "LabAuditorWithLess"
+REDUCED_ROLE = "LabAuditorWithLess"
 #: Status -> reason phrase that real Proxmox VE gives with it, for ``status=NNN``.
 REASONS = {
     401: "Authentication failed!",
@@ -133,9 +133,9 @@ def _status(lab: Lab, fault: InjectedFault) -> None:
     _bend(Refuse(status, REASONS[status], lab.refusal_delay if status == 401 else 0.0))(lab, fault)
 
 
-def _bend(bend: Bend) -> Callable[[Lab, InjectedFault], None]:
+def _bend(bend: Interceptor) -> Callable[[Lab, InjectedFault], None]:
     def bent(lab: Lab, problem: InjectedFault) -> None:
-        condition: Callable[[Ask], bool] = fault.on(problem.path)
+        condition: Callable[[FaultRequest], bool] = fault.on(problem.path)
         lab.faults.add(Fault(bend, condition))
 
     return bent
@@ -147,10 +147,10 @@ def _forbidden(lab: Lab, fault: InjectedFault) -> None:
     if fault.value and fault.value not in access.known_privileges:
         raise SettingsError(f"Proxmox VE {lab.cluster.release} has no privilege '{fault.value}'.")
     held = access.privileges(user, "/")
-    access.custom[LESS] = held - {fault.value} if fault.value else frozenset()
+    access.custom[REDUCED_ROLE] = held - {fault.value} if fault.value else frozenset()
     access.grants[:] = [grant for grant in access.grants if grant.who != user]
-    if access.custom[LESS]:
-        access.grants.append(Grant("/", user, LESS))
+    if access.custom[REDUCED_ROLE]:
+        access.grants.append(Grant("/", user, REDUCED_ROLE))
 
 
 def _expired(lab: Lab, _trouble: InjectedFault) -> None:

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-PIECE = 1 << 20
+CHUNK_SIZE = 1 << 20
 #: What apt, dpkg, systemd and the account tools write for themselves, whatever is installed.
 VOLATILE = (
     "/etc/.pwd.lock",
@@ -33,9 +33,9 @@ VOLATILE = (
 #: Rewritten with the same content when a user is added and removed.
 REWRITTEN = ("/etc/group", "/etc/gshadow", "/etc/passwd", "/etc/shadow")
 #: Paths of a running system that are not on disk.
-OF_LIFE = ("/dev", "/proc", "/run", "/sys", "/tmp")
+RUNTIME_PATHS = ("/dev", "/proc", "/run", "/sys", "/tmp")
 #: Traces that SSH and Ansible leave on a machine.
-OF_SSH = ("/var/lib/systemd", "/etc/ssh")
+SSH_PATHS = ("/var/lib/systemd", "/etc/ssh")
 
 
 def snapshot(root: Path, *, without: Collection[str] = ()) -> dict[str, str]:
@@ -43,15 +43,15 @@ def snapshot(root: Path, *, without: Collection[str] = ()) -> dict[str, str]:
 
     A directory's size and time are left out: they change when a file comes and goes, which its other lines show.
     """
-    found: dict[str, str] = {}
+    entries: dict[str, str] = {}
     for folder, folders, files in os.walk(root):
         inside = "/" + os.path.relpath(folder, root).removeprefix(".").lstrip("/")
         folders[:] = sorted(name for name in folders if _joined(inside, name) not in without)
         for name in sorted([*folders, *files]):
             path = _joined(inside, name)
             if path not in without:
-                found[path] = _describe(Path(folder) / name)
-    return found
+                entries[path] = _describe(Path(folder) / name)
+    return entries
 
 
 def differences(before: dict[str, str], after: dict[str, str]) -> list[str]:
@@ -67,30 +67,30 @@ def _joined(folder: str, name: str) -> str:
 
 
 def _describe(path: Path) -> str:
-    found = path.lstat()
-    words = [stat.filemode(found.st_mode), f"{found.st_uid}:{found.st_gid}"]
-    if stat.S_ISREG(found.st_mode):
-        words += [str(found.st_size), str(found.st_mtime_ns), _digest(path)]
-    elif stat.S_ISLNK(found.st_mode):
+    info = path.lstat()
+    words = [stat.filemode(info.st_mode), f"{info.st_uid}:{info.st_gid}"]
+    if stat.S_ISREG(info.st_mode):
+        words += [str(info.st_size), str(info.st_mtime_ns), _digest(path)]
+    elif stat.S_ISLNK(info.st_mode):
         words.append(str(path.readlink()))
-    elif stat.S_ISCHR(found.st_mode) or stat.S_ISBLK(found.st_mode):
-        words.append(f"{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}")
+    elif stat.S_ISCHR(info.st_mode) or stat.S_ISBLK(info.st_mode):
+        words.append(f"{os.major(info.st_rdev)}:{os.minor(info.st_rdev)}")
     return " ".join(words)
 
 
 def _digest(path: Path) -> str:
     digest = hashlib.sha256()
     with path.open("rb") as file:
-        while piece := file.read(PIECE):
+        while piece := file.read(CHUNK_SIZE):
             digest.update(piece)
     return digest.hexdigest()
 
 
 def of_system(root: Path, *, without: Collection[str] = ()) -> dict[str, str]:
     """Describe a whole system's lasting files, except for :data:`VOLATILE`; :data:`REWRITTEN` by content alone."""
-    found = snapshot(root, without={*VOLATILE, *without})
-    there = {path: root / path.lstrip("/") for path in REWRITTEN if path in found}
-    return found | {path: _digest(file) for path, file in there.items()}
+    entries = snapshot(root, without={*VOLATILE, *without})
+    rewritten = {path: root / path.lstrip("/") for path in REWRITTEN if path in entries}
+    return entries | {path: _digest(file) for path, file in rewritten.items()}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -100,7 +100,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("note", type=Path, help="Where it is remembered; in a directory that is left out.")
     parser.add_argument("--without", action="append", default=[], help="A further path to leave out.")
     options = parser.parse_args(argv)
-    now = of_system(Path("/"), without={*OF_LIFE, *OF_SSH, *options.without})
+    now = of_system(Path("/"), without={*RUNTIME_PATHS, *SSH_PATHS, *options.without})
     if options.command == "remember":
         options.note.write_text(json.dumps(now))
     else:

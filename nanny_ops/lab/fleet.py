@@ -13,7 +13,7 @@ from nanny_ops.lab.pve.state.node import GIB, Node
 FIRST_CONTAINER, FIRST_MACHINE, FIRST_MACHINE_OF_MANY = 101, 201, 100_001
 ROLES = ("web", "db", "mail", "cache", "queue", "wiki", "proxy", "build", "log", "auth", "files", "shop")
 TAGS = ("prod", "staging", "test")
-MOST_NODES = 128
+MAX_NODES = 128
 #: Addresses of simulated machines: networks reserved for documentation (RFC 5737, RFC 3849), so that no packet for one
 #: of them can arrive at somebody's machine.
 NODES, CONTAINERS, MORE_CONTAINERS = "192.0.2", ("198.51.100", "203.0.113"), "2001:db8:0:1"
@@ -33,8 +33,8 @@ class LabPlan:
 
     def check(self) -> None:
         """Raise SettingsError for an invalid plan."""
-        if not 1 <= self.nodes <= MOST_NODES:
-            raise SettingsError(f"A lab has 1 to {MOST_NODES} nodes, not {self.nodes}.")
+        if not 1 <= self.nodes <= MAX_NODES:
+            raise SettingsError(f"A lab has 1 to {MAX_NODES} nodes, not {self.nodes}.")
         if self.guests < 0 or not 0 <= self.real <= containers_of(self.guests):
             raise SettingsError(
                 f"Of {self.guests} guests {containers_of(self.guests)} are containers, not {self.real}."

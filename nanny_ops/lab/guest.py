@@ -55,7 +55,7 @@ def push(guest: Guest, source: str, target: str, *, perms: str = "", user: str =
     owner = _number(guest, "passwd", "uid", user)
     owning_group = _number(guest, "group", "gid", group)
     writing = _create(guest.resolve(target), target)
-    _pour(reading, writing)
+    _copy(reading, writing)
     if perms:
         os.fchmod(writing, int(perms, 8))
     if owner is not None or owning_group is not None:
@@ -67,7 +67,7 @@ def push(guest: Guest, source: str, target: str, *, perms: str = "", user: str =
 
 def pull(guest: Guest, source: str, target: str) -> None:
     """Copy a file of the guest to this host; a directory is silently not copied. Raises CopyFailed."""
-    here = os.open(".", os.O_RDONLY | os.O_DIRECTORY)
+    cwd = os.open(".", os.O_RDONLY | os.O_DIRECTORY)
     outside = os.open("/", os.O_RDONLY | os.O_DIRECTORY)
     guest.enter()
     try:
@@ -75,10 +75,10 @@ def pull(guest: Guest, source: str, target: str) -> None:
     except OSError as error:
         raise CopyFailed(f"failed to open {source}: {os.strerror(error.errno or 0)}") from error
     guest.leave(outside)
-    os.fchdir(here)
+    os.fchdir(cwd)
     writing = _create(target, target)
-    _pour(reading, writing)
-    for descriptor in (writing, reading, outside, here):
+    _copy(reading, writing)
+    for descriptor in (writing, reading, outside, cwd):
         os.close(descriptor)
 
 
@@ -89,7 +89,7 @@ def _create(path: str, named: str) -> int:
         raise CopyFailed(f"failed to create file: {named}: {os.strerror(error.errno or 0)}") from error
 
 
-def _pour(reading: int, writing: int) -> None:
+def _copy(reading: int, writing: int) -> None:
     with suppress(IsADirectoryError):  # pct says nothing about a directory
         while piece := os.read(reading, CHUNK):
             _write_all(writing, piece)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from nanny_ops.lab.command_line import Call, Grammar, OptionLookup
-from nanny_ops.lab.lab_client import Declined, LabClient, TaskFailed
+from nanny_ops.lab.lab_client import ApiError, LabClient, TaskFailed
 
 #: Command -> method and path below the guest's.
 CALLS = {
@@ -36,8 +36,8 @@ def schema_lookup(release: str, kind: str) -> OptionLookup:
 
         method, path = CALLS[command]
         described = table(release).calls[f"{method} /nodes/{{node}}/{kind}/{{vmid}}{path}"]
-        found = None if name in {"node", "vmid", "snapname", "target"} else specification(described.parameters, name)
-        return None if found is None else found.get("type") == "boolean"
+        spec = None if name in {"node", "vmid", "snapname", "target"} else specification(described.parameters, name)
+        return None if spec is None else spec.get("type") == "boolean"
 
     return lookup
 
@@ -46,9 +46,9 @@ def perform(grammar: Grammar, client: LabClient, kind: str, call: Call) -> None:
     """Run a command on a guest and print what the program prints. Raises Refused."""
     path = f"/nodes/{client.node}/{kind}/{call.words[0]}"
     if call.command == "config":
-        print(shown(client.ask("GET", f"{path}/config", call.options)), end="")
+        print(format_config(client.ask("GET", f"{path}/config", call.options)), end="")
     elif call.command == "pending":
-        print(waiting(client.ask("GET", f"{path}/pending")), end="")
+        print(format_pending(client.ask("GET", f"{path}/pending")), end="")
     elif call.command == "listsnapshot":
         sys.stdout.buffer.write(perl(tree(client.ask("GET", f"{path}/snapshot"))))
     elif call.command == "status":
@@ -69,12 +69,12 @@ def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
             output = _rollback(client, path, call)
         else:
             output = client.run_task(method, path + below.format(snapname=call.words[-1]), parameters)
-    except Declined as declined:
+    except ApiError as declined:
         if declined.errors:
             raise grammar.wrong_parameters(call.command, declined.errors) from declined
         raise
     except TaskFailed as failed:
-        print("".join(f"{line}\n" for line in failed.said), end="")
+        print("".join(f"{line}\n" for line in failed.output), end="")
         raise
     print("".join(f"{line}\n" for line in output), end="")
 
@@ -88,7 +88,7 @@ def _rollback(client: LabClient, path: str, call: Call) -> list[str]:
     return output
 
 
-def shown(settings: Mapping[str, Any]) -> str:
+def format_config(settings: Mapping[str, Any]) -> str:
     """Return a configuration as ``config`` prints it: sorted, the description percent-encoded."""
     rows = {key: value for key, value in settings.items() if key != "digest"}
     if "description" in rows:
@@ -96,7 +96,7 @@ def shown(settings: Mapping[str, Any]) -> str:
     return "".join(f"{key}: {rows[key]}\n" for key in sorted(rows))
 
 
-def waiting(rows: list[dict[str, Any]]) -> str:
+def format_pending(rows: list[dict[str, Any]]) -> str:
     """Return settings as ``pending`` prints them: current, pending and to be deleted."""
     lines: list[str] = []
     for row in sorted(rows, key=lambda row: str(row["key"])):
@@ -134,11 +134,11 @@ def perl(text: str) -> bytes:
 
 def _branch(row: dict[str, Any], depth: int) -> str:
     name = f"{' ' * depth}`-> {row['name']}"
-    made = ""
+    prefix = ""
     if "snaptime" in row:
-        made = datetime.datetime.fromtimestamp(row["snaptime"]).astimezone().strftime("%Y-%m-%d %H:%M:%S")
+        prefix = datetime.datetime.fromtimestamp(row["snaptime"]).astimezone().strftime("%Y-%m-%d %H:%M:%S")
     text = str(row.get("description", "")).partition("\n")[0] or "no-description"
-    return f"{name:<{_NAME_WIDTH + 1}} {made:<{_TIME_WIDTH}} {text}\n"
+    return f"{name:<{_NAME_WIDTH + 1}} {prefix:<{_TIME_WIDTH}} {text}\n"
 
 
 def status(current: Mapping[str, Any], *, verbose: bool) -> str:

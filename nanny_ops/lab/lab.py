@@ -32,7 +32,7 @@ from nanny_ops.lab.pve.state.access import ROOT, Access, Grant, Token, User
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.guest import Figures, Guest
 from nanny_ops.lab.pve.state.guest_agent import Programs
-from nanny_ops.lab.pve.state.task import Lifelike, Tasks
+from nanny_ops.lab.pve.state.task import RealisticPace, Tasks
 from nanny_ops.lab.simulated import SimulatedGuest
 from nanny_ops.lab.vm_simulation import SimulatedInside
 
@@ -95,7 +95,7 @@ class Lab:
         self.cluster = Cluster("labcluster", self.plan.version, nodes, self.power, ConfTree(self.home))
         self.access = _access(self.plan.version)
         self.tokens = self.access.tokens
-        self.tasks = Tasks(self.now, Lifelike(self.pace))
+        self.tasks = Tasks(self.now, RealisticPace(self.pace))
         self.api = Api(self.cluster, self.access, self.tasks, routes.ROUTES, self.now, self.refusal_delay)
         self.inside = SimulatedInside(self.power)
         self.api.programs = Programs(self.inside, self.inside.spawn)
@@ -219,8 +219,8 @@ class Lab:
         }
 
     def _announce(self, guest: Guest) -> dict[str, Any]:
-        how = "figures" if guest.kind == "qemu" else "container" if guest.real else "simulated"
-        return {"vmid": guest.vmid, "kind": guest.kind, "node": guest.node, "name": guest.name, "behind": how}
+        backend = "figures" if guest.kind == "qemu" else "container" if guest.real else "simulated"
+        return {"vmid": guest.vmid, "kind": guest.kind, "node": guest.node, "name": guest.name, "behind": backend}
 
     @property
     def trees(self) -> tuple[ConfTree, ...]:

@@ -21,7 +21,7 @@ NODE_HEADER = "X-Lab-Node"
 #: Prefixes of the paths that are not part of Proxmox VE's API, and the header that they require.
 UNLOCK, HA_MODE, PASSWORD_HEADER = "/lab/unlock/", "/lab/ha-mode/", "X-Lab-Password"
 #: Seconds for one answer, for a whole task, and between two polls.
-ANSWER, TASK, PAUSE = 60.0, 600.0, 0.05
+REQUEST_TIMEOUT, TASK_TIMEOUT, PAUSE = 60.0, 600.0, 0.05
 #: Prefix of Proxmox VE's message -> exit code, which is a leftover errno.
 CODES = {
     "Configuration file ": 2,
@@ -36,7 +36,7 @@ CODES = {
 }
 
 
-class Declined(Refused):
+class ApiError(Refused):
     """The API has refused a call; ``status`` is its status, ``errors`` the wrong parameters by name."""
 
     def __init__(self, text: str, status: int, errors: dict[str, str]) -> None:
@@ -101,7 +101,7 @@ class LabClient:
     def finish(self, upid: str) -> list[str]:
         """Wait until a task has ended and return its output. Raises Refused with its failure."""
         place = f"/nodes/{upid.split(':')[1]}/tasks/{quote(upid, safe=':@!')}"
-        until = time.monotonic() + TASK
+        until = time.monotonic() + TASK_TIMEOUT
         while (status := self.ask("GET", f"{place}/status"))["status"] != "stopped":
             if time.monotonic() > until:
                 raise Refused(f"the task {upid} does not end")
@@ -115,7 +115,7 @@ class LabClient:
     def _send(self, method: str, path: str, parameters: dict[str, Any], headers: dict[str, str]) -> Any:
         context = ssl.create_default_context(cafile=self.key.ca_file)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the lab's CA has no keyUsage, as most clusters' CAs
-        connection = http.client.HTTPSConnection(self.key.host, self.key.port, timeout=ANSWER, context=context)
+        connection = http.client.HTTPSConnection(self.key.host, self.key.port, timeout=REQUEST_TIMEOUT, context=context)
         form = urlencode(parameters, doseq=True)
         target = (path if path.startswith((UNLOCK, HA_MODE)) else f"/api2/json{path}") + (
             f"?{form}" if form and method in {"GET", "DELETE"} else ""
@@ -130,10 +130,10 @@ class LabClient:
             raise Refused("the lab does not answer") from error
         finally:
             connection.close()
-        found = json.loads(content) if content else {}
+        payload = json.loads(content) if content else {}
         if reply.status >= 400:
-            raise Declined(reply.reason, reply.status, found.get("errors") or {})
-        return found.get("data")
+            raise ApiError(reply.reason, reply.status, payload.get("errors") or {})
+        return payload.get("data")
 
 
 class TaskFailed(Refused):
@@ -141,5 +141,5 @@ class TaskFailed(Refused):
 
     def __init__(self, text: str, output: list[str]) -> None:
         """Take the exit status and the lines."""
-        self.said = output
+        self.output = output
         super().__init__(text)

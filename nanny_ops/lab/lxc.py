@@ -13,7 +13,7 @@ from nanny_ops.lab import btrfs
 from nanny_ops.lab.guest import GUEST_PATH
 from nanny_ops.lab.image import copy_image, copy_tree, lay_image, unmounted
 from nanny_ops.lab.mounts import remove_tree
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 
 #: Program -> Debian package that holds it.
 PROGRAMS = {"lxc-start": "lxc", "lxc-attach": "lxc", "lxc-info": "lxc", "lxc-stop": "lxc", "debootstrap": "debootstrap"}
@@ -182,7 +182,7 @@ class Container:
         while self.pid() is not None and time.monotonic() < deadline:
             time.sleep(0.05)
 
-    def _tool(self, program: str, *options: str, deadline: float = TOOL_DEADLINE) -> Done:
+    def _tool(self, program: str, *options: str, deadline: float = TOOL_DEADLINE) -> ProcessResult:
         return run([program, "--lxcpath", str(self.path), "--name", self.name, *options], timeout=deadline)
 
     def _config(self, hostname: str) -> str:

@@ -112,10 +112,10 @@ class MachineLab(Lab):
 
     def _make_guests(self) -> None:
         for name, machine in self.machines.items():
-            self._furnish_machine(name, machine)
+            self._provision_machine(name, machine)
         super()._make_guests()
 
-    def _furnish_machine(self, name: str, machine: SystemdMachine) -> None:
+    def _provision_machine(self, name: str, machine: SystemdMachine) -> None:
         """Install a node's files before its API serves."""
         place, pmxcfs = machine.rootfs / str(PLACE).lstrip("/"), machine.rootfs / PMXCFS.lstrip("/")
         for folder in (place / "lxc", place / "simulated", pmxcfs / "nodes" / name):

@@ -74,7 +74,7 @@ def free_network(name: str, numbers: Iterable[str], prefix: int = MANY) -> Machi
     """Return the network of the first of some numbers that overlaps none of this host's. Raises MachineError."""
     others = taken()
     for number in numbers:
-        found = network_of(name, number, prefix)
-        if not any(found.addresses.overlaps(other) for other in others):
-            return found
+        network = network_of(name, number, prefix)
+        if not any(network.addresses.overlaps(other) for other in others):
+            return network
     raise MachineError(f"All networks that were tried for {name} are taken on this host.")

@@ -9,7 +9,7 @@ from nanny_ops.lab.lxc import TOOL_DEADLINE, Container, Usage, age
 from nanny_ops.lab.power import LabPower
 from nanny_ops.lab.pve.state.guest import Guest, Reading
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 
 #: Where a machine has the lab's code, the image of its containers, and what the lab keeps there.
 CODE, GUEST_IMAGE, PLACE = "/srv/code", "/srv/guest", Path("/var/lib/lab")
@@ -75,10 +75,10 @@ class MachineContainer(Container):
             self._do("destroy")
 
     def _do(self, *words: str) -> None:
-        deed = _ACTION_SCRIPT.format(path=self.path)
-        self.machine.must(*BY_CODE, "-c", deed, self.name, *words, timeout=ACTION_DEADLINE)
+        script = _ACTION_SCRIPT.format(path=self.path)
+        self.machine.must(*BY_CODE, "-c", script, self.name, *words, timeout=ACTION_DEADLINE)
 
-    def _tool(self, program: str, *options: str, deadline: float = TOOL_DEADLINE) -> Done:
+    def _tool(self, program: str, *options: str, deadline: float = TOOL_DEADLINE) -> ProcessResult:
         return self.machine.run([program, "--lxcpath", str(self.path), "--name", self.name, *options], timeout=deadline)
 
 

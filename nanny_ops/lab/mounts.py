@@ -15,8 +15,8 @@ def mounts_in(directory: Path) -> list[Path]:
     """Return what is mounted on a directory or below it, innermost first."""
     top = str(directory.resolve())
     places = [_plain(line.split()[4]) for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-    found = [Path(place) for place in places if place == top or place.startswith(f"{top}/")]
-    return sorted(found, key=lambda place: len(place.parts), reverse=True)
+    mounts = [Path(place) for place in places if place == top or place.startswith(f"{top}/")]
+    return sorted(mounts, key=lambda place: len(place.parts), reverse=True)
 
 
 def unmount_in(directory: Path) -> None:

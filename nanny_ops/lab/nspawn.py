@@ -26,17 +26,17 @@ CLEARING = 15.0
 
 def groups(name: str) -> list[Path]:
     """Return the directories of a machine's control groups, whether they exist or not."""
-    found = [Path(path) for path in HIERARCHIES if (Path(path) / "cgroup.procs").is_file()]
-    return [path / name for path in found]
+    paths = [Path(path) for path in HIERARCHIES if (Path(path) / "cgroup.procs").is_file()]
+    return [path / name for path in paths]
 
 
 def members(name: str) -> set[int]:
     """Return the processes in a machine's control groups and those below."""
-    found: set[int] = set()
+    pids: set[int] = set()
     for group in groups(name):
         for directory, _, _ in os.walk(group):  # unlike rglob, it skips a group that disappears meanwhile
-            found |= _listed(Path(directory, "cgroup.procs"))
-    return found
+            pids |= _listed(Path(directory, "cgroup.procs"))
+    return pids
 
 
 def first_process(name: str) -> int | None:
@@ -51,10 +51,10 @@ def first_process(name: str) -> int | None:
 def clear(name: str) -> None:
     """Kill what is in a machine's control groups and remove them. Raises MachineError when something stays."""
     deadline = time.monotonic() + CLEARING
-    while living := members(name):
+    while pids := members(name):
         if time.monotonic() > deadline:
-            raise MachineError(f"Machine {name} cannot be ended: processes {sorted(living)} stay.")
-        for pid in living:
+            raise MachineError(f"Machine {name} cannot be ended: processes {sorted(pids)} stay.")
+        for pid in pids:
             _kill(pid)
         time.sleep(0.05)
     for group in groups(name):

@@ -19,7 +19,7 @@ NO_QUORUM = 2
 def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> tuple[str, int]:
     """Return what ``pvecm status`` prints, and its exit code. Raises Refused outside a cluster."""
     cluster, nodes = _parts(rows)
-    here = next(node for node in nodes if node["local"])
+    local = next(node for node in nodes if node["local"])
     online = [node for node in nodes if node["online"]]
     quorum, quorate = len(nodes) // 2 + 1, bool(cluster["quorate"])
     votes = len(online) if quorate or len(online) < quorum else quorum - 1
@@ -31,7 +31,7 @@ def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> t
                 ("Date:", f"{now:%a %b %e %H:%M:%S %Y}"),
                 ("Quorum provider:", "corosync_votequorum"),
                 ("Nodes:", votes),
-                ("Node ID:", f"0x{here['nodeid']:08x}"),
+                ("Node ID:", f"0x{local['nodeid']:08x}"),
                 ("Ring ID:", "1.e"),
                 ("Quorate:", "Yes" if quorate else "No"),
             ],
@@ -49,7 +49,7 @@ def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> t
     ]
     sections[0][1].append(("Secure auth:", "on"))
     text = "".join(_section(head, pairs) for head, pairs in sections)
-    seen = online if quorate else [here]
+    seen = online if quorate else [local]
     rows_of = [f"0x{n['nodeid']:08x}          1 {n['ip']}{' (local)' if n['local'] else ''}\n" for n in seen]
     return text + _members() + "".join(rows_of), 0 if quorate else NO_QUORUM
 

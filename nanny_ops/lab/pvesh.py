@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from nanny_ops.lab import guest_command
 from nanny_ops.lab.command_line import Refused
-from nanny_ops.lab.lab_client import Declined, LabClient, TaskFailed
+from nanny_ops.lab.lab_client import ApiError, LabClient, TaskFailed
 
 METHODS = {"get": "GET", "create": "POST", "set": "PUT", "delete": "DELETE"}
 #: Options of the program itself.
@@ -36,8 +36,8 @@ def read(arguments: list[str]) -> tuple[str, str, dict[str, Any], dict[str, str]
         if match[1] in OWN:
             own[match[1]] = value
         elif match[1] in parameters:
-            found = parameters[match[1]]
-            parameters[match[1]] = [*(found if isinstance(found, list) else [found]), value]
+            spec = parameters[match[1]]
+            parameters[match[1]] = [*(spec if isinstance(spec, list) else [spec]), value]
         else:
             parameters[match[1]] = value
     return arguments[0], arguments[1], parameters, own
@@ -52,7 +52,7 @@ def perform(client: LabClient, command: str, path: str, parameters: dict[str, An
     """Make one call and print its answer. Raises Refused."""
     try:
         data = client.ask(METHODS[command], quote(path, safe="/:@!"), parameters)
-    except Declined as declined:
+    except ApiError as declined:
         if declined.status == 501:
             raise Refused(f"No '{command}' handler defined for '{path}'", 1) from declined
         if declined.errors:
@@ -70,7 +70,7 @@ def _follow(client: LabClient, upid: str) -> None:
     try:
         output = client.finish(upid)
     except TaskFailed as failed:
-        output = failed.said
+        output = failed.output
         print(failed.text, file=sys.stderr)
     print("".join(f"{line}\n" for line in output) + upid)
 

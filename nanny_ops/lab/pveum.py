@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 from nanny_ops.lab.command_line import Call, Form, Grammar, OptionLookup, Refused
-from nanny_ops.lab.lab_client import Declined, LabClient
+from nanny_ops.lab.lab_client import ApiError, LabClient
 
 _USER, _TOKEN, _ROLE = ("userid",), ("userid", "tokenid"), ("roleid",)
 _TOKEN_PATH = "/access/users/{userid}/token/{tokenid}"
@@ -47,8 +47,8 @@ def schema_lookup(release: str) -> OptionLookup:
         words, method, path = COMMANDS[command]
         if name in OWN:
             return False
-        found = None if name in words else specification(table(release).calls[f"{method} {path}"].parameters, name)
-        return None if found is None else found.get("type") == "boolean"
+        spec = None if name in words else specification(table(release).calls[f"{method} {path}"].parameters, name)
+        return None if spec is None else spec.get("type") == "boolean"
 
     return lookup
 
@@ -64,7 +64,7 @@ def perform(client: LabClient, call: Call) -> str:
     target = path.format(**{name: quote(value, safe="@!") for name, value in given.items()})
     try:
         answer = client.ask(method, target, parameters)
-    except Declined as declined:
+    except ApiError as declined:
         if declined.errors:
             raise PVEUM.wrong_parameters(call.command, declined.errors) from declined
         if "cfs-lock" in declined.text:

@@ -20,9 +20,9 @@ from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.guest_agent import Ended, Inside
 
 #: Seconds for one answer, for a whole program, and between two polls.
-ANSWER, LONGEST, PAUSE = 10.0, 3600.0, 0.05
+REPLY_TIMEOUT, MAX_RUNTIME, PAUSE = 10.0, 3600.0, 0.05
 #: Bytes of a file that are read with one command.
-PIECE = 1 << 20
+CHUNK_SIZE = 1 << 20
 
 
 class AgentRefused(Exception):
@@ -65,7 +65,7 @@ class RealInside:
         handle, content = self._open(guest, path, "r"), bytearray()
         try:
             while True:
-                answer = self.ask(guest.vmid, "guest-file-read", handle=handle, count=PIECE)
+                answer = self.ask(guest.vmid, "guest-file-read", handle=handle, count=CHUNK_SIZE)
                 content += base64.b64decode(answer["buf-b64"])
                 if answer["eof"]:
                     return bytes(content)
@@ -88,7 +88,7 @@ class RealInside:
     def ask(self, vmid: int, command: str, **arguments: Any) -> Any:
         """Return the result of one command. Raises AgentRefused, and OSError if the agent does not answer."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line:
-            line.settimeout(ANSWER)
+            line.settimeout(REPLY_TIMEOUT)
             line.connect(str(self.sockets[vmid]))
             mark = next(self._marks)
             for message in (
@@ -115,7 +115,7 @@ class RealInside:
         pid = self.ask(
             guest.vmid, "guest-exec", **{"path": argv[0], "arg": [*argv[1:]], "capture-output": True, **given}
         )["pid"]
-        until = time.monotonic() + LONGEST
+        until = time.monotonic() + MAX_RUNTIME
         while time.monotonic() < until and not self.closing():
             status = self.ask(guest.vmid, "guest-exec-status", pid=pid)
             if status["exited"]:

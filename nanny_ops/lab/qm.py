@@ -10,7 +10,7 @@ from typing import Any
 
 from nanny_ops.lab import guest_command
 from nanny_ops.lab.command_line import QM, Call, Refused
-from nanny_ops.lab.lab_client import Declined, LabClient
+from nanny_ops.lab.lab_client import ApiError, LabClient
 
 GIB = 1 << 30
 #: Seconds between two polls of a program in a guest.
@@ -61,7 +61,7 @@ def _execute(client: LabClient, call: Call) -> None:
         body["input-data"] = sys.stdin.read()
     try:
         pid = client.ask("POST", f"{_agent(client, call)}/exec", body)["pid"]
-    except Declined as declined:
+    except ApiError as declined:
         if declined.status != WORKER_DIED:
             raise
         raise Refused(MISSING.format(call.rest[0]), 29) from declined
@@ -91,7 +91,7 @@ def main(arguments: list[str]) -> int:
         sys.stdout.flush()
         print(refused.text, file=sys.stderr)
         # A machine that does not run is error number 2 to the guest agent, and no error number to the rest.
-        silent = isinstance(refused, Declined) and refused.text.endswith("is not running")
+        silent = isinstance(refused, ApiError) and refused.text.endswith("is not running")
         return 2 if silent else refused.code
     return 0
 

@@ -22,8 +22,8 @@ from nanny_ops.lab.testbed_keeper import OWNER, sweep
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "molecule"
 #: Commands that leave the machines up for inspection, until ``destroy``.
-LASTING = ("create", "prepare", "converge", "idempotence", "verify", "side-effect", "login", "list", "check")
-COMMANDS = ("test", "destroy", "cleanup", "syntax", "reset", *LASTING)
+KEEP_MACHINES = ("create", "prepare", "converge", "idempotence", "verify", "side-effect", "login", "list", "check")
+COMMANDS = ("test", "destroy", "cleanup", "syntax", "reset", *KEEP_MACHINES)
 #: Seconds for a scenario, images that have to be built included.
 DEADLINE = 3600.0
 #: The exit code of an interrupted program.
@@ -31,7 +31,7 @@ INTERRUPTED = 130
 
 
 @dataclass(frozen=True)
-class Played:
+class ScenarioResult:
     """How a scenario ended, and the seconds that it took."""
 
     name: str
@@ -40,8 +40,8 @@ class Played:
 
     def __str__(self) -> str:
         """Return its line of the table."""
-        how = "passed" if self.exit_code == 0 else f"FAILED ({self.exit_code})"
-        return f"{self.name:<24} {how:<12} {self.seconds:7.1f} s"
+        status = "passed" if self.exit_code == 0 else f"FAILED ({self.exit_code})"
+        return f"{self.name:<24} {status:<12} {self.seconds:7.1f} s"
 
 
 def names(folder: Path = FOLDER) -> list[str]:
@@ -49,12 +49,12 @@ def names(folder: Path = FOLDER) -> list[str]:
     return sorted(path.parent.name for path in folder.glob("*/molecule.yml"))
 
 
-def chosen(wanted: Sequence[str], there: Sequence[str]) -> list[str]:
+def chosen(wanted: Sequence[str], available: Sequence[str]) -> list[str]:
     """Return the scenarios to play, all where none is named. Raises SettingsError."""
     for name in wanted:
-        if name not in there:
-            raise SettingsError(f"There is no scenario '{name}'; there is: {', '.join(there)}.")
-    return list(wanted or there)
+        if name not in available:
+            raise SettingsError(f"There is no scenario '{name}'; there is: {', '.join(available)}.")
+    return list(wanted or available)
 
 
 def environment(environ: Mapping[str, str], command: str, options: Sequence[str] = ()) -> dict[str, str]:
@@ -62,20 +62,20 @@ def environment(environ: Mapping[str, str], command: str, options: Sequence[str]
     path = f"{Path(sys.executable).parent}:{environ.get('PATH', '/usr/bin:/bin')}"
     own = {"PATH": path, "MOLECULE_PROJECT_DIRECTORY": str(ROOT), "LC_ALL": "C.UTF-8"}
     own["MOLECULE_COMMAND_BORDERS"] = "false"  # which break long lines
-    if command not in LASTING and "never" not in options:
+    if command not in KEEP_MACHINES and "never" not in options:
         own[OWNER] = str(os.getpid())
     return {**environ, **own}
 
 
 def play(
     scenarios: Sequence[str], run: Callable[[str], int], clock: Callable[[], float] = time.monotonic
-) -> list[Played]:
+) -> list[ScenarioResult]:
     """Play scenarios in turn, also after one that failed."""
     played = []
     for name in scenarios:
-        began = clock()
+        start_time = clock()
         code = run(name)
-        played.append(Played(name, code, clock() - began))
+        played.append(ScenarioResult(name, code, clock() - start_time))
     return played
 
 

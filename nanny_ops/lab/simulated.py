@@ -190,8 +190,8 @@ class SimulatedGuest:
         directory = self.directory / "bin"
         directory.mkdir(exist_ok=True)
         for tool in TOOLS.split():
-            if found := shutil.which(tool):
-                (directory / tool).symlink_to(found)
+            if executable := shutil.which(tool):
+                (directory / tool).symlink_to(executable)
         for script in stand_ins.iterdir():
             shutil.copy(script, directory / script.name)
             (directory / script.name).chmod(0o755)

@@ -19,7 +19,7 @@ from nanny_ops.lab.image import lay_image, must
 from nanny_ops.lab.machine_network import PAIR, TOOL_DEADLINE, MachineNetwork, disconnect, network_of
 from nanny_ops.lab.machine_note import MachineNote, clear_abandoned
 from nanny_ops.lab.mounts import remove_tree
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 
 #: Program -> Debian package that holds it.
 PROGRAMS = {"systemd-nspawn": "systemd-container", "debootstrap": "debootstrap", "ip": "iproute2"}
@@ -176,7 +176,7 @@ class SystemdMachine:
         timeout: float = 60.0,
         stdin: bytes | None = None,
         env: Mapping[str, str] | None = None,
-    ) -> Done:
+    ) -> ProcessResult:
         """Run a program in it as root, with an environment of its own, within ``timeout`` seconds.
 
         Raises MachineError when it is off.
@@ -241,7 +241,7 @@ class SystemdMachine:
         deadline = time.monotonic() + timeout
         while not reached():
             if time.monotonic() > deadline:
-                output = self._child.said()[-2000:] if self._child else ""
+                output = self._child.output()[-2000:] if self._child else ""
                 raise MachineError(f"Machine {self.name} {problem} within {timeout:.0f} seconds; console: {output}")
             time.sleep(0.1)
 
@@ -301,5 +301,5 @@ def _moved(name: str) -> list[Path]:
 
 def _lock(rootfs: Path) -> Path:
     """Return the file by which systemd-nspawn keeps two machines from using one directory; it stays after a kill."""
-    found = rootfs.stat()
-    return _STATE / f"locks/inode-{found.st_dev}:{found.st_ino}"
+    stat = rootfs.stat()
+    return _STATE / f"locks/inode-{stat.st_dev}:{stat.st_ino}"

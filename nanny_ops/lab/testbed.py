@@ -68,7 +68,7 @@ class Testbed:
 
     def describe(self) -> dict[str, Any]:
         """Return the data that playbooks need: files and addresses, but no secret."""
-        found: dict[str, Any] = {
+        description: dict[str, Any] = {
             "home": str(self.home),
             "key_file": str(self.key_file),
             "known_hosts": str(self.known_hosts),
@@ -76,11 +76,11 @@ class Testbed:
         }
         if self.plane is not None:
             connection = {"url": self.plane.url, "ca_file": self.plane.ca_file, "token_file": self.plane.token_file}
-            found["control_plane"] = {name: str(value) for name, value in connection.items()}
-            found["control_plane"]["password_file"] = str(self.plane.password_file)
+            description["control_plane"] = {name: str(value) for name, value in connection.items()}
+            description["control_plane"]["password_file"] = str(self.plane.password_file)
         if self.proxmox is not None:
-            found["proxmox"] = self.proxmox.describe()
-        return found
+            description["proxmox"] = self.proxmox.describe()
+        return description
 
     def switch(self, name: str, *, on: bool) -> None:
         """Cut a machine's power, or boot it again. Raises MachineError."""

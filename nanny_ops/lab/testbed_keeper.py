@@ -196,7 +196,7 @@ def _linger(testbed: Testbed, note: Path, needed_by: Process | None, until: floa
             return "its time is over"
         fulfil(note.parent, testbed)
         if testbed.plane is not None and not testbed.plane.child.running:
-            raise MachineError(f"The control plane has ended; it said:\n{testbed.plane.child.said()[-2000:]}")
+            raise MachineError(f"The control plane has ended; it said:\n{testbed.plane.child.output()[-2000:]}")
         time.sleep(POLL_INTERVAL)
 
 

@@ -15,7 +15,7 @@ from nanny_ops.lab.rpm_machine import RELEASES, rpm_machine
 #: Where a machine sees the lab's own code and the image of a container, where it asks for them.
 CODE, GUEST_IMAGE = "/srv/code", "/srv/guest"
 #: A network has 29 addresses for machines; two cores boot eight at once in a bearable time.
-MOST_MACHINES = 8
+MAX_MACHINES = 8
 
 
 def _debian(suite: str) -> Callable[[Path, str], Path]:
@@ -91,16 +91,16 @@ def lay(plan: MachinePlan, cache: Path, mirror: str = "") -> Path:
 
 def binds(plan: MachinePlan, cache: Path, code: Path, mirror: str = "") -> dict[Path, str]:
     """Return this host's paths -> those of the machine; ``code`` is the package's directory."""
-    found = {Path(source): target for source, target in plan.binds.items()}
+    mounts = {Path(source): target for source, target in plan.binds.items()}
     if plan.lab:
-        found |= {code: f"{CODE}/{code.name}", prepared_image(cache, mirror): GUEST_IMAGE}
-    return found
+        mounts |= {code: f"{CODE}/{code.name}", prepared_image(cache, mirror): GUEST_IMAGE}
+    return mounts
 
 
 def _check(plan: TestbedPlan) -> None:
     names = [machine.name for machine in plan.machines]
-    if not (names or plan.address) or len(names) > MOST_MACHINES:
-        raise SettingsError(f"A testbed has 1 to {MOST_MACHINES} machines, not {len(names)}.")
+    if not (names or plan.address) or len(names) > MAX_MACHINES:
+        raise SettingsError(f"A testbed has 1 to {MAX_MACHINES} machines, not {len(names)}.")
     if len(set(names)) < len(names):
         raise SettingsError("Two machines have the same name.")
     if plan.proxmox:
@@ -114,6 +114,6 @@ def _check(plan: TestbedPlan) -> None:
             raise SettingsError(f"The image '{machine.image}' has updates anyway; 'updates' is for Debian.")
 
 
-def to_json(found: dict[str, Any]) -> bytes:
+def to_json(document: dict[str, Any]) -> bytes:
     """Return a testbed's description as text."""
-    return msgspec.json.format(msgspec.json.encode(found), indent=2)
+    return msgspec.json.format(msgspec.json.encode(document), indent=2)

@@ -18,7 +18,7 @@ EMAIL = "admin@example.com"
 #: What the token of a testbed may do: everything that the collection asks for.
 SCOPES = ("read", "patch", "enrol", "admin")
 #: Seconds for each step; two are enough on idle cores.
-PATIENCE = 120.0
+TIMEOUT = 120.0
 #: The name by which machines know this host.
 HOST_NAME = "host"
 
@@ -48,14 +48,14 @@ def serve_plane(home: Path, address: str) -> Iterator[TestbedPlane]:
         password_file = _secret(home / "password", secrets.token_urlsafe(12))
         add = [program, "user", "add", "--email", EMAIL, "--role", "admin", "--password-stdin"]
         made = children.start("user-add", add, environ, password_file)
-        made.await_end(PATIENCE)
+        made.await_end(TIMEOUT)
         children.forget(made)
         serve = [program, "serve", "--host", address, "--port", "0", "--tls-cert", str(home / "tls.pem")]
         # A supervisor that is killed cannot end it.
         mortal = ["setpriv", "--pdeathsig=TERM", *serve, "--tls-key", str(home / "tls.key")]
         child = children.start("control-plane", mortal, environ)
-        port = int(child.await_line("nanny-ops listens on", PATIENCE).split()[-1])
-        child.await_line("ready", PATIENCE)
+        port = int(child.await_line("nanny-ops listens on", TIMEOUT).split()[-1])
+        child.await_line("ready", TIMEOUT)
         url = f"https://{address}:{port}"
         token_file = _secret(home / "token", _token(url, ca_file, password_file.read_text().strip()))
         yield TestbedPlane(url, ca_file, token_file, password_file, child)
@@ -78,8 +78,8 @@ def _token(url: str, ca_file: Path, password: str) -> str:
         answer = http.post("/api/auth/login", json={"email": EMAIL, "password": password}).raise_for_status().json()
         headers = {"Authorization": f"Bearer {answer['access_token']}"}
         body = {"name": "yard", "scopes": list(SCOPES)}
-        made = http.post("/api/tokens", json=body, headers=headers).raise_for_status().json()
-    secret: str = made["token"]
+        created = http.post("/api/tokens", json=body, headers=headers).raise_for_status().json()
+    secret: str = created["token"]
     return secret
 
 

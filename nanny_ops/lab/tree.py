@@ -11,7 +11,7 @@ def tree_hash(root: Path, volatile: tuple[str, ...] = ()) -> dict[str, str]:
 
     A volatile path, relative to ``root``, covers everything below it. Times are not part of it.
     """
-    found: dict[str, str] = {}
+    digests: dict[str, str] = {}
     for directory, names, files in os.walk(root):
         base = Path(directory)
         names[:] = [name for name in names if str((base / name).relative_to(root)) not in volatile]
@@ -19,8 +19,8 @@ def tree_hash(root: Path, volatile: tuple[str, ...] = ()) -> dict[str, str]:
             path = base / name
             relative = str(path.relative_to(root))
             if relative not in volatile:
-                found[relative] = _digest(path)
-    return found
+                digests[relative] = _digest(path)
+    return digests
 
 
 def _digest(path: Path) -> str:

@@ -23,9 +23,9 @@ from nanny_ops.lab.simulated import NOBODY, SimulatedGuest
 from nanny_ops.machine.run import run_to_files
 
 #: Seconds after which a program in a machine is ended, so that no lab leaves one behind.
-LONGEST = 3600.0
+MAX_RUNTIME = 3600.0
 #: Bytes that are read of a file.
-LONGEST_FILE = 64 << 20
+MAX_FILE = 64 << 20
 #: Seconds that a program gets to end by itself when the lab closes.
 GRACE = 1.0
 #: Programs of one lab that run at once; one more waits until another ends.
@@ -56,8 +56,8 @@ class SimulatedInside:
         if str(guest.conf.get("ostype", "l26")).startswith("w"):
             return False
         machine = self._machine(guest)
-        found = shutil.which(program, path=str(machine.directory / "bin"))
-        return found is not None or ("/" in program and os.access(self._place(machine, program), os.X_OK))
+        executable = shutil.which(program, path=str(machine.directory / "bin"))
+        return executable is not None or ("/" in program and os.access(self._place(machine, program), os.X_OK))
 
     def run(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> Ended:
         """Run a program to its end."""
@@ -68,7 +68,7 @@ class SimulatedInside:
             given.write_bytes(stdin)
             done = run_to_files(
                 [*words, str(given), *argv],
-                timeout=LONGEST,
+                timeout=MAX_RUNTIME,
                 stdout=out,
                 stderr=err,
                 cap=OUTPUT_CAP,
@@ -83,7 +83,7 @@ class SimulatedInside:
         """Return a file's content. Raises OSError."""
         descriptor = os.open(self._place(self._machine(guest), path), os.O_RDONLY | os.O_NOFOLLOW)
         with os.fdopen(descriptor, "rb") as source:
-            return source.read(LONGEST_FILE)
+            return source.read(MAX_FILE)
 
     def write(self, guest: Guest, path: str, content: bytes) -> None:
         """Write a file. Raises OSError."""

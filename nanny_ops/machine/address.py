@@ -22,18 +22,20 @@ _TUNNEL = re.compile(
 
 def usable(addresses: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
     """Return the addresses of each interface without loopback and link-local ones, IPv4 first."""
-    found = {name: [text for text in texts if is_usable(text)] for name, texts in addresses.items()}
-    return {name: sorted(texts, key=lambda text: ":" in text) for name, texts in found.items() if texts}
+    by_interface = {name: [text for text in texts if is_usable(text)] for name, texts in addresses.items()}
+    return {name: sorted(texts, key=lambda text: ":" in text) for name, texts in by_interface.items() if texts}
 
 
 def primary(addresses: Mapping[str, Sequence[str]], default_route: str = "") -> str:
     """Return the address of the interface with the default route, else the first of a real one, else nothing."""
-    found = usable(addresses)
-    names = sorted(found, key=lambda name: (name != default_route, is_tunnel(name), _only_six(found[name]), name))
-    return next((found[name][0] for name in names if not is_virtual(name)), "")
+    by_interface = usable(addresses)
+    names = sorted(
+        by_interface, key=lambda name: (name != default_route, is_tunnel(name), _is_ipv6(by_interface[name]), name)
+    )
+    return next((by_interface[name][0] for name in names if not is_virtual(name)), "")
 
 
-def every(addresses: Mapping[str, Sequence[str]], default_route: str = "") -> list[str]:
+def list_all(addresses: Mapping[str, Sequence[str]], default_route: str = "") -> list[str]:
     """Return all usable addresses once each, the primary one first."""
     first = primary(addresses, default_route)
     rest = [text for name in sorted(addresses) for text in usable(addresses).get(name, [])]
@@ -73,5 +75,5 @@ def is_usable(text: str) -> bool:
     return not (address.is_loopback or address.is_link_local or address.is_unspecified)
 
 
-def _only_six(texts: Sequence[str]) -> bool:
+def _is_ipv6(texts: Sequence[str]) -> bool:
     return all(":" in text for text in texts)

@@ -8,7 +8,7 @@ _TRIM_THRESHOLD, _ARENA_MAX = -1, -8
 UNUSED = 64 * 1024
 
 
-def keep_small() -> bool:
+def limit_heap() -> bool:
     """Make all threads share one heap that releases unused memory; return whether the C library supports it.
 
     By default each thread gets its own heap, which keeps the memory used to read a large cluster: 5 MiB for a thousand

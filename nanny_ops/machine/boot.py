@@ -6,7 +6,7 @@ from pathlib import Path
 from nanny_ops.machine.run import session_members
 
 #: A PID 1 that started at least this many seconds after the kernel belongs to a container.
-LATE = 30.0
+CONTAINER_DELAY = 30.0
 
 
 def identity(root: Path = Path("/")) -> str:
@@ -15,8 +15,8 @@ def identity(root: Path = Path("/")) -> str:
     A container has its host's boot ID, or one that its manager mounted over the file and that a systemd sandbox hides
     again. Only the start time of its PID 1 is its own and the same everywhere.
     """
-    ticks = started(root, 1)
-    if ticks.isdigit() and int(ticks) > LATE * os.sysconf("SC_CLK_TCK"):
+    ticks = get_start_ticks(root, 1)
+    if ticks.isdigit() and int(ticks) > CONTAINER_DELAY * os.sysconf("SC_CLK_TCK"):
         return f"container-{ticks}"
     try:
         return (root / "proc/sys/kernel/random/boot_id").read_text("ascii").strip()
@@ -24,7 +24,7 @@ def identity(root: Path = Path("/")) -> str:
         return ""
 
 
-def started(root: Path, pid: int) -> str:
+def get_start_ticks(root: Path, pid: int) -> str:
     """Return a process's start time in clock ticks since boot; empty if the process is gone."""
     try:
         stat = (root / f"proc/{pid}/stat").read_text("utf-8", "replace")
@@ -50,4 +50,4 @@ def find_live_session(text: str) -> int | None:
 
 
 def _start(pid: int) -> str:
-    return started(Path("/"), pid)
+    return get_start_ticks(Path("/"), pid)

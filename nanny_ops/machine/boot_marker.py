@@ -8,12 +8,12 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from nanny_ops.errors import MachineError, ProgramMissing, VerbRefused
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import plain
 
 HOST, LXC, QEMU = "host", "lxc", "qemu"
-Run = Callable[..., Done]
+Run = Callable[..., ProcessResult]
 #: Timeout in seconds for querying a container; a frozen one never responds.
 QUERY_TIMEOUT = 30.0
 _BOOT_ID = Path("proc/sys/kernel/random/boot_id")

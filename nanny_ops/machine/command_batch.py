@@ -55,9 +55,9 @@ class Batch:
         results = [CommandResult(id="", command="", status="failed", exit_code=-1, error=problem)] * len(self.pipelines)
         mark, clock = self.mark.encode(), rb"(\d{1,12}(?:\.\d+)?)"
         frame = re.compile(rb"(\d{1,4}) %b\n(.*)\n%b end %b\n" % (clock, mark, clock), re.DOTALL)
-        for found in map(frame.match, output.split(mark + b" begin ")):
-            if found and (index := int(found[1])) < len(results):
-                results[index] = self._result(self.pipelines[index], found[3], float(found[4]) - float(found[2]))
+        for match in map(frame.match, output.split(mark + b" begin ")):
+            if match and (index := int(match[1])) < len(results):
+                results[index] = self._result(self.pipelines[index], match[3], float(match[4]) - float(match[2]))
         return results
 
     def _result(self, pipeline: Pipeline, body: bytes, seconds: float) -> CommandResult:

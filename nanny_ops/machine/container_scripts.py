@@ -10,7 +10,7 @@ NEEDED = "cat head mkfifo mv setsid sha256sum sleep tail tee timeout tr wc"
 PREPARE = 'rm -rf -- "$1" && mkdir -m 0700 -- "$1"'
 
 #: Prefix of the stderr line that says why HAND_OVER did not run the script.
-HANDED = "nanny-script "
+HAND_OVER_PREFIX = "nanny-script "
 
 _NEED = f"""
 lacks=
@@ -73,7 +73,7 @@ exit "$code"
 #: seconds, command. The script is read from stdin, verified and run, all in one call. If it cannot be run, the reason
 #: is printed in one line on stderr and the exit code is NO_PIPES.
 HAND_OVER = f"""
-no() {{ echo "{HANDED}$*" >&2; exit 125; }}
+no() {{ echo "{HAND_OVER_PREFIX}$*" >&2; exit 125; }}
 for need in {NEEDED}; do command -v "$need" >/dev/null || no lacks "$need"; done
 folder=$1 interpreter=$2 wanted=$3 sha256=$4 supervise=$5 limit=$6 mask=$(umask)
 shift 6

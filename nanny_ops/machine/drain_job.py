@@ -11,7 +11,7 @@ from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.evacuation import Evacuation
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pvesh import Pvesh
-from nanny_ops.machine.proxmox.row import ODD, not_understood
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.verbs import DrainJob, JobResult, ProxmoxAccess
 from nanny_ops.protocol.drain import DrainSpec, spec_problem
 from nanny_ops.protocol.operation import Outcome
@@ -25,14 +25,14 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
         return _result(Outcome.NO_PROXMOX, "This is no Proxmox VE node; patch it with 'nanny-ops patch run'.")
     environ = {"PATH": path, "LC_ALL": "C", "HOME": "/root"}
     try:
-        found = access.read(directory.parent)
-        with closing(connect(found.access)) if found else nullcontext(Pvesh(environ=environ)) as api:
-            return carry_out(directory, job.spec, ClusterAccess(api, environ))
+        credentials = access.read(directory.parent)
+        with closing(connect(credentials.access)) if credentials else nullcontext(Pvesh(environ=environ)) as api:
+            return execute(directory, job.spec, ClusterAccess(api, environ))
     except MachineError as error:
         return _result(Outcome.NO_PROXMOX, error.message)
 
 
-def carry_out(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
+def execute(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
     """Do what a spec says. A check that fails is ``blocked``, since it has changed nothing and is tried again."""
     failure = Outcome.BLOCKED if spec.action == "check" else Outcome.PARTIAL
     try:
@@ -42,8 +42,8 @@ def carry_out(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobRe
         work.evacuate() if spec.action == "evacuate" else work.restore()
     except (MachineError, OSError) as error:
         return _result(failure, str(error))
-    except ODD as error:
-        return _result(failure, not_understood("the cluster", error))
+    except PARSE_ERRORS as error:
+        return _result(failure, describe_unexpected("the cluster", error))
     failure = Outcome.CANCELLED if work.cancelled else Outcome.TIMED_OUT if work.timed_out else failure
     return _result(failure if work.problems else Outcome.OK, " ".join([*work.problems, *sorted(work.notes)]))
 

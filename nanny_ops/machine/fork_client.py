@@ -17,41 +17,41 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import nanny_ops
-from nanny_ops.machine import launcher as carriers
-from nanny_ops.machine.launcher import LAUNCH, Carrier
-from nanny_ops.machine.run import Done
+from nanny_ops.machine import launcher
+from nanny_ops.machine.launcher import LAUNCH, Launcher
+from nanny_ops.machine.run import ProcessResult
 
 #: Timeout in seconds for the reply, which is sent once the job's lock is held.
-ANSWER = 20.0
+REPLY_TIMEOUT = 20.0
 #: The server's socket directory, next to the jobs directory.
 FOLDER = "supervisors"
 #: Seconds between checks whether another process has started a server.
 PAUSE = 0.05
 
 
-def carry(directory: Path, seal: str, carrier: Carrier | None = None) -> Done:
+def launch(directory: Path, seal: str, start: Launcher | None = None) -> ProcessResult:
     """Start a job's supervisor by forking if possible, else with the machine's launcher. Raises ProgramMissing.
 
     Calling it twice is safe: a supervisor exits if the job's lock is already held.
     """
-    chosen = carrier or carriers.choose()
-    if chosen is carriers.transient and not _is_of_guest(directory):
+    chosen = start or launcher.choose()
+    if chosen is launcher.transient and not _is_guest_job(directory):
         return chosen(directory, seal)
-    in_unit, folder = chosen is carriers.transient, directory.parent.with_name(FOLDER)
-    environ = carriers.unit_environment() if in_unit else carriers.own_environment()
-    code = ask(folder, directory, seal, environ)
-    if code is None and _begin(folder, in_unit=in_unit):
-        code = ask(folder, directory, seal, environ)
-    return chosen(directory, seal) if code is None else Done(argv=(), exit_code=code, stdout=b"", stderr=b"")
+    in_unit, folder = chosen is launcher.transient, directory.parent.with_name(FOLDER)
+    environ = launcher.unit_environment() if in_unit else launcher.own_environment()
+    code = request_fork(folder, directory, seal, environ)
+    if code is None and _start_server(folder, in_unit=in_unit):
+        code = request_fork(folder, directory, seal, environ)
+    return chosen(directory, seal) if code is None else ProcessResult(argv=(), exit_code=code, stdout=b"", stderr=b"")
 
 
-def ask(folder: Path, directory: Path, seal: str, environ: Mapping[str, str]) -> int | None:
+def request_fork(folder: Path, directory: Path, seal: str, environ: Mapping[str, str]) -> int | None:
     """Request a forked supervisor; return the exit code of its start, or None if no server responds."""
     request = json.dumps({"directory": str(directory), "seal": seal, "environ": dict(environ)}).encode()
     try:
-        with inside(folder) as place, socket.socket(socket.AF_UNIX) as wire:
-            wire.settimeout(ANSWER)
-            wire.connect(f"{place}/{name()}")
+        with short_path(folder) as place, socket.socket(socket.AF_UNIX) as wire:
+            wire.settimeout(REPLY_TIMEOUT)
+            wire.connect(f"{place}/{socket_name()}")
             wire.sendall(request)
             wire.shutdown(socket.SHUT_WR)
             answer = wire.recv(16)
@@ -61,37 +61,37 @@ def ask(folder: Path, directory: Path, seal: str, environ: Mapping[str, str]) ->
 
 
 @contextlib.contextmanager
-def inside(folder: Path) -> Iterator[str]:
+def short_path(folder: Path) -> Iterator[str]:
     """Yield a short path to a private directory: socket paths are limited to 107 bytes. Raises OSError."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
-        found = os.fstat(descriptor)
-        if found.st_uid != os.geteuid() or found.st_mode & 0o077:
+        stat = os.fstat(descriptor)
+        if stat.st_uid != os.geteuid() or stat.st_mode & 0o077:
             raise PermissionError(f"{folder} is open to others")
         yield f"/proc/self/fd/{descriptor}"
     finally:
         os.close(descriptor)
 
 
-def name() -> str:
+def socket_name() -> str:
     """Return the server's socket name, which is unique to the version and location of the code."""
     code = "\0".join((nanny_ops.__version__, nanny_ops.__file__, sys.executable))
     return hashlib.sha256(code.encode()).hexdigest()[:16]
 
 
-def _begin(folder: Path, *, in_unit: bool) -> bool:
+def _start_server(folder: Path, *, in_unit: bool) -> bool:
     """Start a server, unless another process has; return whether one listens."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
-        with inside(folder) as place, (Path(place) / "begin.lock").open("w") as lock:
-            if not _seize(lock.fileno()):
+        with short_path(folder) as place, (Path(place) / "begin.lock").open("w") as lock:
+            if not _try_lock(lock.fileno()):
                 return False
-            return _listens(place) or carriers.fork_server(folder, in_unit=in_unit).exit_code == 0
+            return _is_listening(place) or launcher.fork_server(folder, in_unit=in_unit).exit_code == 0
     except OSError:
         return False
 
 
-def _seize(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     until = time.monotonic() + LAUNCH
     while time.monotonic() < until:
         try:
@@ -103,12 +103,12 @@ def _seize(descriptor: int) -> bool:
     return False
 
 
-def _listens(place: str) -> bool:
+def _is_listening(place: str) -> bool:
     with socket.socket(socket.AF_UNIX) as wire:
-        return wire.connect_ex(f"{place}/{name()}") == 0
+        return wire.connect_ex(f"{place}/{socket_name()}") == 0
 
 
-def _is_of_guest(directory: Path) -> bool:
+def _is_guest_job(directory: Path) -> bool:
     """Return whether a job is about a guest; False for a damaged order."""
     try:
         return json.loads((directory / "order.json").read_bytes())["vmid"] is not None

@@ -36,8 +36,8 @@ def serve(folder: Path, ready: Callable[[], None], idle: float = IDLE) -> None:
 
     ``ready`` is called once it listens. Returns immediately if a server of the same code is already listening.
     """
-    with fork_client.inside(folder) as place, contextlib.ExitStack() as stack:
-        path = Path(place) / fork_client.name()
+    with fork_client.short_path(folder) as place, contextlib.ExitStack() as stack:
+        path = Path(place) / fork_client.socket_name()
         lock = stack.enter_context(path.with_suffix(".lock").open("w"))
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -56,18 +56,18 @@ def serve(folder: Path, ready: Callable[[], None], idle: float = IDLE) -> None:
 
 def _serve(client: socket.socket, path: Path, idle: float, lock: int) -> None:
     last = time.monotonic()
-    while path.exists() and (_children_left() or time.monotonic() - last < idle):
+    while path.exists() and (_has_children() or time.monotonic() - last < idle):
         try:
             wire, _ = client.accept()
         except TimeoutError:
             continue
         with wire:
             if not os.fork():
-                _be_supervisor(wire, (client.fileno(), lock))
+                _run_supervisor(wire, (client.fileno(), lock))
         last = time.monotonic()
 
 
-def _be_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
+def _run_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
     """Continue as the forked child and never return; closes the descriptors that belong to the server."""
     code = 1
     try:
@@ -75,14 +75,14 @@ def _be_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
             os.close(descriptor)
         os.setsid()
         os.chdir("/")
-        code = _attend(wire)
+        code = _handle(wire)
     finally:
         if (error := sys.exception()) is not None:  # logged here, as this exit prints no traceback
             log.critical("event=supervisor_failed", exc_info=error)
         os._exit(code)
 
 
-def _attend(wire: socket.socket) -> int:
+def _handle(wire: socket.socket) -> int:
     wire.settimeout(REQUEST_TIMEOUT)
     content = bytearray()
     while len(content) < CAP and (piece := wire.recv(65536)):
@@ -97,11 +97,11 @@ def _attend(wire: socket.socket) -> int:
         wire.close()
 
     directory = Path(request["directory"])
-    signal.alarm(launcher.longest(directory))  # as the time limit of a unit of its own, which ends the process
+    signal.alarm(launcher.max_runtime(directory))  # as the time limit of a unit of its own, which ends the process
     return run_job(directory, request["seal"], os.environ, settled)
 
 
-def _children_left() -> bool:
+def _has_children() -> bool:
     """Reap exited children and return whether any are still running."""
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:

@@ -91,8 +91,8 @@ def read_verb(content: bytes) -> HelperVerb | UpdateVerb:
             raise HelperAway(f"{name} is a verb of an earlier version; its agent will retry.")
         if name not in VERBS:
             raise VerbRefused(f"{name[:64]!r} {UNKNOWN}")
-        found: Any = msgspec.msgpack.decode(body, type=VERBS[name])
-        verb: HelperVerb | UpdateVerb = StartJob(job=found) if isinstance(found, Job) else found
+        decoded: Any = msgspec.msgpack.decode(body, type=VERBS[name])
+        verb: HelperVerb | UpdateVerb = StartJob(job=decoded) if isinstance(decoded, Job) else decoded
         exact = _encoded(verb) == content
     except (msgspec.MsgspecError, RecursionError, ValueError) as error:
         raise VerbRefused(f"The verb is malformed: {error}") from error

@@ -27,9 +27,9 @@ log = logging.getLogger("nanny_ops.machine.guest_starter")  # whose __name__ is 
 #: Seconds between rounds; each check costs a second of CPU, so the interval grows over time.
 PAUSE, LATER_PAUSE, SOON = 10.0, 60.0, 600.0
 #: Seconds during which a running guest may still complete a requested shutdown.
-ENDING = 3600.0
+SHUTDOWN_GRACE = 3600.0
 #: Task types with which users stop guests.
-STOPS = frozenset({"vzstop", "vzshutdown", "qmstop", "qmshutdown", "hastop"})
+STOP_TASKS = frozenset({"vzstop", "vzshutdown", "qmstop", "qmshutdown", "hastop"})
 #: Attempts, one second apart, to get the single-instance lock, which an exiting process may still hold.
 TRIES = 30
 
@@ -44,18 +44,18 @@ class Starter:
     pace: Pace = PACE
 
     def run(self) -> None:
-        """Continue until each guest runs, is gone, or has been retried for :data:`pending_start.LONGEST` seconds."""
-        while pending := pending_start.listing(self.folder):
+        """Continue until each guest runs, is gone, or has been retried for :data:`pending_start.RETRY_SECONDS`."""
+        while pending := pending_start.list_pending(self.folder):
             for item in pending:
                 self._handle(item)
             newest = max(item.since for item in pending)
-            if pending_start.listing(self.folder):
+            if pending_start.list_pending(self.folder):
                 self.pace.sleep(PAUSE if self.now() - newest < SOON else LATER_PAUSE)
 
     def _handle(self, start: PendingStart) -> None:
         try:
             # The check takes seconds; holding the lock meanwhile would cause users' orders to be refused.
-            done = "" if self._has_to_wait(start) else self._start_alone(start)
+            done = "" if self._has_to_wait(start) else self._start_locked(start)
         except VerbRefused:  # an order is running on it, perhaps the one that stopped it
             return
         except ProxmoxGone:
@@ -63,7 +63,7 @@ class Starter:
         except ProxmoxError as error:
             log.warning("event=start_failed vmid=%d reason=%r", start.vmid, error.message)
             done = ""
-        if not done and self.now() - start.since > pending_start.LONGEST:
+        if not done and self.now() - start.since > pending_start.RETRY_SECONDS:
             done = "it could not be started for too long"
         if done:
             log.info("event=start_over vmid=%d order=%s reason=%r", start.vmid, start.order_id, done)
@@ -73,10 +73,10 @@ class Starter:
         """Return whether to wait: the guest may still shut down, is locked, or the cluster has no quorum."""
         status = power.current(self.api, Guest(HERE, start.kind, start.vmid))
         if status.get("status") == "running":
-            return self.now() - start.since < ENDING
-        return status.get("lock", "mounted") != "mounted" or not quorum.has(self.api)
+            return self.now() - start.since < SHUTDOWN_GRACE
+        return status.get("lock", "mounted") != "mounted" or not quorum.is_quorate(self.api)
 
-    def _start_alone(self, start: PendingStart) -> str:
+    def _start_locked(self, start: PendingStart) -> str:
         with target_lock.for_job(self.folder.with_name(FOLDER), start.order_id, start.vmid):
             return self._start(start)
 
@@ -87,7 +87,7 @@ class Starter:
         if status.get("template"):
             return "it is a template now"
         if status.get("status") == "running":
-            return "" if self.now() - start.since < ENDING else "it runs"
+            return "" if self.now() - start.since < SHUTDOWN_GRACE else "it runs"
         if self._stopped_since(start):
             return "somebody else has stopped it since"
         power.start(self.api, guest, pace=self.pace)
@@ -95,22 +95,22 @@ class Starter:
 
     def _stopped_since(self, start: PendingStart) -> bool:
         """Return whether a task stopped the guest after the order ended; it should then stay stopped."""
-        found = self.api.get(f"nodes/{HERE}/tasks", vmid=start.vmid, since=int(start.since) + 1, source="all") or []
-        return any(task.get("type") in STOPS for task in found)
+        tasks = self.api.get(f"nodes/{HERE}/tasks", vmid=start.vmid, since=int(start.since) + 1, source="all") or []
+        return any(task.get("type") in STOP_TASKS for task in tasks)
 
 
 @contextlib.contextmanager
-def alone(folder: Path, sleep: Callable[[float], None] = time.sleep) -> Iterator[bool]:
+def lock_instance(folder: Path, sleep: Callable[[float], None] = time.sleep) -> Iterator[bool]:
     """Take a directory's single-instance lock until exit, and return whether that succeeded."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        yield _seize(descriptor, sleep)
+        yield _try_lock(descriptor, sleep)
     finally:
         os.close(descriptor)
 
 
-def _seize(descriptor: int, sleep: Callable[[float], None]) -> bool:
+def _try_lock(descriptor: int, sleep: Callable[[float], None]) -> bool:
     for _ in range(TRIES):
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -126,7 +126,7 @@ def main(argv: list[str]) -> int:
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
     if argv[2:] != ["--in-unit"]:
         daemonize()
-    with alone(Path(argv[1])) as only:
+    with lock_instance(Path(argv[1])) as only:
         if only:
             Starter(Path(argv[1])).run()
     return 0

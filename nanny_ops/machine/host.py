@@ -28,7 +28,7 @@ def describe(
         kernel_arch=system.machine,
         os_type=system.sysname.lower(),
         primary_ip=address.primary(addresses, route),
-        all_ips=address.every(addresses, route)[:256],
+        all_ips=address.list_all(addresses, route)[:256],
         proxmox=is_proxmox(root),
         boot_id=boot.identity(root),
     )

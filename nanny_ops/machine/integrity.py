@@ -22,7 +22,7 @@ from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, scrip
 _SEALS = fcntl.F_SEAL_WRITE | fcntl.F_SEAL_GROW | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_SEAL
 
 
-def forged(job: Job, wanted: str) -> Problem | None:
+def check_job(job: Job, wanted: str) -> Problem | None:
     """Return why an order read from disk must not run: it was modified, or its signatures no longer verify."""
     if seal(job) != wanted:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The order on disk is not the one that was verified; it was not run.")
@@ -30,16 +30,16 @@ def forged(job: Job, wanted: str) -> Problem | None:
         return None
     scripts: list[ScriptJob | HookScript] = [job, *(job.plan.hooks if job.plan else [])]
     for script in scripts:
-        if problem := _script_forged(script):
+        if problem := _check_script(script):
             return problem
     return None
 
 
-def _script_forged(script: ScriptJob | HookScript) -> Problem | None:
+def _check_script(script: ScriptJob | HookScript) -> Problem | None:
     if hashlib.sha256(script.script).hexdigest() != script.sha256:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The script on disk is not the one that was verified.")
     try:
-        good = {mark.public_key for mark in script.signatures if _holds(script, mark)} if script.threshold else set()
+        good = {mark.public_key for mark in script.signatures if _is_valid(script, mark)} if script.threshold else set()
     except (MachineError, ValidationFailed) as error:
         return Problem(Outcome.SIGNATURE_UNCHECKED, f"{error.message} The script was not run.")
     if len(good) >= script.threshold:
@@ -50,7 +50,7 @@ def _script_forged(script: ScriptJob | HookScript) -> Problem | None:
     return Problem(Outcome.SIGNATURE_INVALID, sentence)
 
 
-def _holds(script: ScriptJob | HookScript, mark: KeySignature) -> bool:
+def _is_valid(script: ScriptJob | HookScript, mark: KeySignature) -> bool:
     key = decode(mark.public_key, KEY_SIZE, "public_key")
     signature = decode(mark.signature, SIGNATURE_SIZE, "signature")
     message = script_message(script.script_id, script.sha256)

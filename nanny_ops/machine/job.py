@@ -30,7 +30,7 @@ from nanny_ops.machine.job_store import (
     seal,
     write_order,
 )
-from nanny_ops.machine.launcher import Carrier
+from nanny_ops.machine.launcher import Launcher
 from nanny_ops.machine.run import signal_session
 from nanny_ops.machine.target import choose
 from nanny_ops.machine.verbs import Job, JobPhase, JobState
@@ -38,7 +38,7 @@ from nanny_ops.machine.verbs import Job, JobPhase, JobState
 #: Exit code of a supervisor that found another one running.
 BUSY = 75
 #: Seconds to wait for another supervisor of the same job that is just being started.
-RIVAL = 5.0
+RIVAL_TIMEOUT = 5.0
 #: Maximum number of replacement supervisors per job and boot.
 RECOVERIES = 3
 #: Written before the target is touched; see :mod:`nanny_ops.machine.procedure.journal`.
@@ -48,13 +48,13 @@ JOURNAL = "journal.ndjson"
 Launch = Callable[[Path, str], None]
 
 
-def launch(directory: Path, seal: str, *, carrier: Carrier | None = None) -> None:
+def launch(directory: Path, seal: str, *, launcher: Launcher | None = None) -> None:
     """Start a supervisor for a job and return when it holds the job's lock. Raises MachineError.
 
     It runs only the order with this seal, even if the directory has changed. Without a seal it can only record that the
     job was cancelled.
     """
-    done = (carrier or fork_client.carry)(directory, seal)
+    done = (launcher or fork_client.launch)(directory, seal)
     if done.exit_code not in (0, BUSY) and not _has_supervisor(directory):
         stderr = done.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
         raise MachineError(f"The supervisor of a job did not start (exit code {done.exit_code}): {' '.join(stderr)}")
@@ -77,17 +77,17 @@ def get_state(jobs_dir: Path, job_id: str) -> JobState:
     after a normal exit the result already exists.
     """
     directory = directory_of(jobs_dir, job_id)
-    begun = (directory / "started").exists() or (directory / JOURNAL).exists()
+    started = (directory / "started").exists() or (directory / JOURNAL).exists()
     held = is_held(directory)
     result = read_result(directory)
     if not (directory / "order.json").exists():
         return JobState(job_id=job_id, phase=JobPhase.ABSENT)
     if result is not None:
         phase = JobPhase.DONE
-    elif held or (begun and _orphan(directory) is not None):
+    elif held or (started and _orphan(directory) is not None):
         phase = JobPhase.RUNNING
     else:
-        phase = JobPhase.LOST if begun else JobPhase.READY
+        phase = JobPhase.LOST if started else JobPhase.READY
     return JobState(
         job_id=job_id,
         phase=phase,
@@ -114,7 +114,7 @@ def recover(jobs_dir: Path, job_id: str, *, launch: Launch = launch) -> JobState
     directory = directory_of(jobs_dir, job_id)
     state = get_state(jobs_dir, job_id)
     orphaned = state.phase is JobPhase.LOST or (state.phase is JobPhase.RUNNING and not is_held(directory))
-    if not orphaned or not _one_more_try(directory):
+    if not orphaned or not _count_recovery(directory):
         return state
     with contextlib.suppress(MachineError):  # the job stays lost then, and is reported so
         launch(directory, "")
@@ -169,19 +169,19 @@ def _begin(jobs_dir: Path, job_id: str, launch: Launch, seal: str) -> JobState:
     return get_state(jobs_dir, job_id)
 
 
-def _one_more_try(directory: Path) -> bool:
+def _count_recovery(directory: Path) -> bool:
     """Count a replacement supervisor; return False if the limit is reached."""
-    path, here = directory / "tended", boot.identity()
-    if path.exists() and path.read_text().splitlines().count(here) >= RECOVERIES:
+    path, boot_id = directory / "tended", boot.identity()
+    if path.exists() and path.read_text().splitlines().count(boot_id) >= RECOVERIES:
         return False
     with contextlib.suppress(OSError), path.open("a") as file:
-        file.write(f"{here}\n")
+        file.write(f"{boot_id}\n")
     return True
 
 
 def _has_supervisor(directory: Path) -> bool:
     """Return whether another supervisor has the job; of two that start at once, only one gets the unit name."""
-    ends = time.monotonic() + RIVAL
+    ends = time.monotonic() + RIVAL_TIMEOUT
     while not is_held(directory) and read_result(directory) is None:
         if time.monotonic() > ends:
             return False

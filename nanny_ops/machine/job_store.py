@@ -142,7 +142,7 @@ def supervised(directory: Path) -> Iterator[bool]:
     """Hold a job's lock, or yield False if another supervisor does. The lock is not inherited by programs."""
     descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        yield _seize(descriptor)
+        yield _try_lock(descriptor)
     finally:
         os.close(descriptor)
 
@@ -231,7 +231,7 @@ def _sweep(jobs_dir: Path) -> None:
                     shutil.rmtree(leftover, ignore_errors=True)
 
 
-def _seize(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     for _ in range(LOCK_TRIES):
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

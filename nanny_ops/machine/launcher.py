@@ -19,7 +19,7 @@ from typing import Any
 
 import nanny_ops
 from nanny_ops.errors import ProgramMissing
-from nanny_ops.machine.run import GRACE, Done, run
+from nanny_ops.machine.run import GRACE, ProcessResult, run
 
 #: Seconds a supervisor may take until it has its lock.
 LAUNCH = 30.0
@@ -35,15 +35,15 @@ STOP = 30
 #: gigabytes; above the limit the kernel kills a process of the job rather than a guest.
 MEMORY, TASKS = "50%", 4096
 #: The first systemd that waits for all processes of a unit (ExitType=), by which a script outlives its supervisor.
-OLDEST = 250
+MIN_VERSION = 250
 #: Paths that exist if PID 1 is systemd (sd_booted(3)) and accepts requests from root.
 BOOTED, PRIVATE = Path("run/systemd/system"), Path("run/systemd/private")
 #: systemd's error message for a unit name that is in use.
-_TAKEN = b"already loaded"
+_UNIT_EXISTS = b"already loaded"
 #: apt must be able to write, whatever systemd's defaults for services are.
-_OPEN = {"ProtectSystem": "no", "ProtectHome": "no"}
+_WRITABLE = {"ProtectSystem": "no", "ProtectHome": "no"}
 #: Properties of every unit that runs supervisors.
-_CARRIED: dict[str, object] = {
+_SUPERVISOR_PROPERTIES: dict[str, object] = {
     "Type": "notify",
     "ExitType": "cgroup",
     "KillMode": "control-group",
@@ -56,13 +56,13 @@ _CARRIED: dict[str, object] = {
     "UMask": "0022",
 }
 #: Environment variables of systemd that apply to one unit only.
-_ABOUT_A_UNIT = re.compile(
+_UNIT_VARIABLES = re.compile(
     r"NANNY.*|NOTIFY_SOCKET|WATCHDOG_.*|LISTEN_.*|INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_EXEC_PID|MEMORY_PRESSURE_.*"
     r"|(CREDENTIALS|RUNTIME|STATE|CACHE|LOGS|CONFIGURATION)_DIRECTORY"
 )
 
 #: Starts a supervisor for a job's directory, with the seal of its order, and returns when it has the job's lock.
-Carrier = Callable[[Path, str], Done]
+Launcher = Callable[[Path, str], ProcessResult]
 
 
 def unit(job_id: str) -> str:
@@ -70,7 +70,7 @@ def unit(job_id: str) -> str:
     return f"nanny-job-{job_id}.service"
 
 
-def detached(directory: Path, seal: str) -> Done:
+def detached(directory: Path, seal: str) -> ProcessResult:
     """Start a supervisor in a new session but the caller's sandbox. Raises ProgramMissing.
 
     It gets none of the agent's own settings: some of them are secrets.
@@ -80,11 +80,11 @@ def detached(directory: Path, seal: str) -> Done:
 
 def own_environment() -> dict[str, str]:
     """Return the environment for a detached process, without this one's unit variables and settings."""
-    own = {name: value for name, value in os.environ.items() if not _ABOUT_A_UNIT.fullmatch(name)}
+    own = {name: value for name, value in os.environ.items() if not _UNIT_VARIABLES.fullmatch(name)}
     return {**own, "PYTHONPATH": _library()}
 
 
-def fork_server(folder: Path, *, in_unit: bool) -> Done:
+def fork_server(folder: Path, *, in_unit: bool) -> ProcessResult:
     """Start the fork server, in a unit if jobs run in units, and wait until it listens. Raises ProgramMissing.
 
     The unit remains while any of its supervisors runs, so each unit gets a unique name.
@@ -103,23 +103,23 @@ def unit_environment() -> dict[str, str]:
 def guests_argv(folder: Path, path: str, more: str) -> list[str]:
     """Return the command that creates the unit for supervisors of jobs in guests."""
     named = [f"--unit=nanny-job-guests-{more}.service", "--description=Jobs of nanny-ops in guests"]
-    call = _call(named, _CARRIED, {"PATH": path, "PYTHONPATH": _library()})
+    call = _call(named, _SUPERVISOR_PROPERTIES, {"PATH": path, "PYTHONPATH": _library()})
     return [*call, "--", *_fork_server(folder), "--in-unit"]
 
 
-def longest(directory: Path) -> int:
+def max_runtime(directory: Path) -> int:
     """Return the seconds after which a job's remaining processes are killed: its supervisor has failed by then."""
     return _seconds(directory) + MARGIN
 
 
-def transient(directory: Path, seal: str, token: Callable[[int], str] = secrets.token_hex) -> Done:
+def transient(directory: Path, seal: str, token: Callable[[int], str] = secrets.token_hex) -> ProcessResult:
     """Start a supervisor as a unit of its own. Raises ProgramMissing.
 
     While a script outlives its supervisor the unit's name is taken, and the next supervisor's gets a suffix.
     """
     path = os.environ.get("PATH", os.defpath)
     done = run(unit_argv(directory, seal, path), timeout=LAUNCH, cwd="/", cap=CAP)
-    if done.exit_code == 0 or _TAKEN not in done.stderr:
+    if done.exit_code == 0 or _UNIT_EXISTS not in done.stderr:
         return done
     return run(unit_argv(directory, seal, path, f"-{token(3)}"), timeout=LAUNCH, cwd="/", cap=CAP)
 
@@ -127,13 +127,13 @@ def transient(directory: Path, seal: str, token: Callable[[int], str] = secrets.
 def unit_argv(directory: Path, seal: str, path: str, more: str = "") -> list[str]:
     """Return the command that creates a job's unit; it holds no secret, since any user can read a unit."""
     job_id = directory.name
-    properties = {**_CARRIED, "RuntimeMaxSec": longest(directory)}
+    properties = {**_SUPERVISOR_PROPERTIES, "RuntimeMaxSec": max_runtime(directory)}
     named = [f"--unit={unit(job_id + more)}", f"--description=Job {job_id} of nanny-ops"]
     call = _call(named, properties, {"PATH": path, "PYTHONPATH": _library()})
-    return [*call, "--", *_literal([*_supervisor(directory, seal), "--in-unit"])]
+    return [*call, "--", *_escape_dollars([*_supervisor(directory, seal), "--in-unit"])]
 
 
-def start_detached(module: str, directory: Path, name: str, seconds: int) -> Done:
+def start_detached(module: str, directory: Path, name: str, seconds: int) -> ProcessResult:
     """Start a module that outlives its caller, with a directory as its argument and a limit of ``seconds``.
 
     Returns once the module has started. Raises ProgramMissing.
@@ -143,11 +143,11 @@ def start_detached(module: str, directory: Path, name: str, seconds: int) -> Don
         return run(call, timeout=LAUNCH, env=own_environment(), cwd="/", cap=CAP)
     properties = {"Type": "exec", "RuntimeMaxSec": seconds + MARGIN, "TimeoutStopSec": STOP, "TasksMax": TASKS}
     environ = {"PATH": os.environ.get("PATH", os.defpath), "PYTHONPATH": _library()}
-    argv = [*_call([f"--unit={name}.service"], properties, environ), "--", *_literal([*call, "--in-unit"])]
+    argv = [*_call([f"--unit={name}.service"], properties, environ), "--", *_escape_dollars([*call, "--in-unit"])]
     return run(argv, timeout=LAUNCH, cwd="/", cap=CAP)
 
 
-def unsandboxed_runner() -> Callable[..., Done]:
+def unsandboxed_runner() -> Callable[..., ProcessResult]:
     """Return a function that runs a short program as root, outside this process's sandbox.
 
     It has the signature of :func:`nanny_ops.machine.run.run`.
@@ -164,7 +164,7 @@ def _outside(
     cap: int = CAP,
     grace: float = GRACE,
     stdin: bytes | None = None,
-) -> Done:
+) -> ProcessResult:
     if shutil.which(argv[0], path=env["PATH"]) is None:
         raise ProgramMissing(f"{argv[0]} cannot be started here: it is not in {env['PATH']}.", program=argv[0])
     done = run(
@@ -176,10 +176,10 @@ def _outside(
 def unsandboxed_argv(argv: Sequence[str], longest: float, env: Mapping[str, str]) -> list[str]:
     """Return the command that runs a program in an unnamed unit, connected to this process's input and output."""
     properties = {"RuntimeMaxSec": math.ceil(longest), "TimeoutStopSec": STOP, "TasksMax": TASKS}
-    return [*_call(["--wait", "--pipe"], properties, env), "--", *_literal(argv)]
+    return [*_call(["--wait", "--pipe"], properties, env), "--", *_escape_dollars(argv)]
 
 
-def _literal(argv: Sequence[str]) -> list[str]:
+def _escape_dollars(argv: Sequence[str]) -> list[str]:
     """Escape dollar signs: systemd expands ``$NAME`` and ``${NAME}`` in a unit's command.
 
     The alternative, --expand-environment=no, needs systemd 254.
@@ -190,7 +190,7 @@ def _literal(argv: Sequence[str]) -> list[str]:
 def _call(options: Sequence[str], properties: Mapping[str, object], env: Mapping[str, str]) -> list[str]:
     return [
         *("systemd-run", "--quiet", "--collect", "--no-ask-password", *options),
-        *(f"--property={name}={value}" for name, value in {**properties, **_OPEN}.items()),
+        *(f"--property={name}={value}" for name, value in {**properties, **_WRITABLE}.items()),
         *(f"--setenv={name}={value}" for name, value in env.items()),
     ]
 
@@ -200,18 +200,18 @@ def choose(
     uid: Callable[[], int] = os.geteuid,
     find: Callable[[str], str | None] = shutil.which,
     version: Callable[[], int] | None = None,
-) -> Carrier:
+) -> Launcher:
     """Return the launcher for this machine: a transient unit if systemd can create one, else a process group."""
     booted = (root / BOOTED).is_dir() and (root / PRIVATE).exists()
     if not booted or uid() != 0 or find("systemd-run") is None:
         return detached
-    return transient if (version or _version)() >= OLDEST else detached
+    return transient if (version or _version)() >= MIN_VERSION else detached
 
 
 def read_version(output: bytes) -> int:
     """Return the number that ``systemd-run --version`` begins with, 0 where there is none."""
-    found = re.match(rb"systemd (\d+)", output)
-    return int(found[1]) if found else 0
+    match = re.match(rb"systemd (\d+)", output)
+    return int(match[1]) if match else 0
 
 
 def _version() -> int:

@@ -12,19 +12,21 @@ from nanny_ops.machine.verbs import HostFacts, MetricsReading
 
 #: File systems that hold no data of their own, although they are on a device.
 _NOT_REAL = frozenset({"squashfs", "iso9660", "udf", "overlay", "autofs"})
-_MOST_FILESYSTEMS = 1024
+_MAX_FILESYSTEMS = 1024
 _GB = 1e9
 _MIB = 1024 * 1024
 _SECTOR = 512
 #: More would be refused by the control plane.
-MOST_DEVICES = 1024
+MAX_DEVICES = 1024
 
 
 def addresses() -> dict[str, list[str]]:
     """Return the IP addresses of each interface."""
     families = (socket.AF_INET, socket.AF_INET6)
-    found = psutil.net_if_addrs()
-    return {name: [a.address.partition("%")[0] for a in each if a.family in families] for name, each in found.items()}
+    interfaces = psutil.net_if_addrs()
+    return {
+        name: [a.address.partition("%")[0] for a in each if a.family in families] for name, each in interfaces.items()
+    }
 
 
 class Meter:
@@ -86,12 +88,12 @@ def filesystems() -> list[dict[str, Any]]:
     parts = [part for part in psutil.disk_partitions() if part.fstype not in _NOT_REAL]
     if not any(part.mountpoint == "/" for part in parts):
         parts += [part for part in psutil.disk_partitions(all=True) if part.mountpoint == "/"][-1:]
-    found: dict[str, dict[str, Any]] = {}
+    by_mount: dict[str, dict[str, Any]] = {}
     for part in sorted(parts, key=lambda part: (len(part.mountpoint), part.mountpoint)):
         entry = _filesystem(part.device, part.mountpoint, part.fstype)
         if entry is not None and not Path(part.mountpoint).is_file():
-            found.setdefault(part.device, entry)
-    return sorted(found.values(), key=lambda entry: str(entry["mountpoint"]))[:_MOST_FILESYSTEMS]
+            by_mount.setdefault(part.device, entry)
+    return sorted(by_mount.values(), key=lambda entry: str(entry["mountpoint"]))[:_MAX_FILESYSTEMS]
 
 
 def _filesystem(device: str, mountpoint: str, kind: str) -> dict[str, Any] | None:
@@ -152,13 +154,15 @@ def physical(names: Iterable[str], root: Path = Path("/")) -> list[str]:
     Physical interfaces have a device; bridges, bonds, VLANs, VPNs and guest interfaces have none. In a container none
     has one, so those given to the container count, but not those that a container engine created inside it.
     """
-    there, place = [name for name in names if name != "lo"], root / "sys/class/net"
+    interfaces, place = [name for name in names if name != "lo"], root / "sys/class/net"
     # A virtual function below an interface that has a device too, as on Azure, is counted by that one.
     real = [
-        item for item in there if (place / item / "device").exists() and not (place / item / "master/device").exists()
+        item
+        for item in interfaces
+        if (place / item / "device").exists() and not (place / item / "master/device").exists()
     ]
-    given = [item for item in there if not address.is_virtual(item) and not address.is_tunnel(item)]
-    return real or given or there
+    given = [item for item in interfaces if not address.is_virtual(item) and not address.is_tunnel(item)]
+    return real or given or interfaces
 
 
 def _network(root: Path) -> dict[str, Any]:
@@ -176,8 +180,8 @@ def block_devices(root: Path = Path("/")) -> list[dict[str, Any]]:
     Loop devices, memory disks and volumes (dm-, zd), of which a node may have hundreds, belong to their disks.
     """
     entries = sorted((root / "sys/block").glob("*"))
-    found = [_device(entry) for entry in entries if (entry / "device").exists() or entry.name.startswith("md")]
-    return [device for device in found if device["size"] > 0][:MOST_DEVICES]
+    devices = [_device(entry) for entry in entries if (entry / "device").exists() or entry.name.startswith("md")]
+    return [device for device in devices if device["size"] > 0][:MAX_DEVICES]
 
 
 def _device(entry: Path) -> dict[str, Any]:

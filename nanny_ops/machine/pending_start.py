@@ -14,14 +14,14 @@ from typing import Literal
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine import atomic_file, launcher
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 
 #: Their directory, beside the folder of the jobs.
 FOLDER = "starts"
 #: Seconds for which a start is retried: a cluster may lack quorum over a long weekend.
-LONGEST = 7 * 86400
+RETRY_SECONDS = 7 * 86400
 
-Launch = Callable[[Path], Done]
+Launch = Callable[[Path], ProcessResult]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,30 +50,30 @@ def remove(folder: Path, vmid: int) -> None:
     (folder / f"{vmid}.json").unlink(missing_ok=True)
 
 
-def listing(folder: Path) -> list[PendingStart]:
+def list_pending(folder: Path) -> list[PendingStart]:
     """Return the guests that have to run again; a damaged file names none and is removed."""
-    found = []
+    starts = []
     for path in sorted(folder.glob("[1-9]*.json")):
         try:
-            found.append(PendingStart(**json.loads(path.read_bytes())))
+            starts.append(PendingStart(**json.loads(path.read_bytes())))
         except FileNotFoundError:
             continue
         except (ValueError, TypeError):
             path.unlink(missing_ok=True)
-    return found
+    return starts
 
 
-def launch(folder: Path) -> Done:
+def launch(folder: Path) -> ProcessResult:
     """Launch the guest starter as a separate process; a duplicate exits by itself."""
     return launcher.start_detached(
-        "nanny_ops.machine.guest_starter", folder, f"nanny-starter-{secrets.token_hex(3)}", LONGEST
+        "nanny_ops.machine.guest_starter", folder, f"nanny-starter-{secrets.token_hex(3)}", RETRY_SECONDS
     )
 
 
 def resume(folder: Path, launch: Launch = launch) -> str:
     """Launch the guest starter if any guests are pending; return the reason if that fails."""
     try:
-        if not listing(folder):
+        if not list_pending(folder):
             return ""
         done = launch(folder)
     except (MachineError, OSError) as error:

@@ -6,7 +6,7 @@ from pathlib import Path
 from nanny_ops.machine import earlier_jobs, job, target_busy
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.verbs import CancelJob, DeleteJob, GetJob, JobPhase, JobState, JobVerb, StartJob
-from nanny_ops.protocol.patch_report import MOST_STEPS
+from nanny_ops.protocol.patch_report import MAX_STEPS
 
 
 def perform_job(verb: JobVerb, *, jobs_dir: Path) -> JobState:
@@ -17,7 +17,7 @@ def perform_job(verb: JobVerb, *, jobs_dir: Path) -> JobState:
         case StartJob(job=order):
             if job.get_state(jobs_dir, order.job_id).phase in (JobPhase.ABSENT, JobPhase.READY):
                 target_busy.recover_lost(jobs_dir, order)
-                target_busy.demand_free(jobs_dir, order)
+                target_busy.require_free(jobs_dir, order)
             state = job.start(jobs_dir, order)
             return job.recover(jobs_dir, order.job_id) if state.phase is JobPhase.LOST else state
         case GetJob(job_id=job_id):
@@ -33,6 +33,6 @@ def _with_steps(state: JobState, directory: Path) -> JobState:
     if state.phase is not JobPhase.RUNNING:
         return state
     try:
-        return replace(state, steps=Journal(directory).so_far[:MOST_STEPS])
+        return replace(state, steps=Journal(directory).current_steps[:MAX_STEPS])
     except OSError:
         return state

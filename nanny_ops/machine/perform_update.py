@@ -25,8 +25,8 @@ Find = Callable[[], Versions | None]
 def perform_update(
     verb: UpdateVerb,
     *,
-    find: Find = layout.found,
-    owner: Callable[[], str] = layout.owner,
+    find: Find = layout.find,
+    owner: Callable[[], str] = layout.update_blocker,
     stage: Callable[[StageUpdate, Versions], str] = staging.stage,
 ) -> UpdateState:
     """Execute a verb and return the state of the versions; blocks. Raises VerbRefused, MachineError."""
@@ -35,9 +35,9 @@ def perform_update(
         if versions is None:
             return UpdateState(owner=owner())
         return trial.get_state(versions)
-    why = owner()
-    if versions is None or why:
-        raise refusal(why or layout.NO_VERSIONS, Outcome.REFUSED)
+    reason = owner()
+    if versions is None or reason:
+        raise refusal(reason or layout.NO_VERSIONS, Outcome.REFUSED)
     try:
         _change(verb, versions, stage)
     except OSError as error:
@@ -50,7 +50,7 @@ def _change(verb: UpdateVerb, versions: Versions, stage: Callable[[StageUpdate, 
         case StageUpdate():
             stage(verb, versions)
         case SwitchUpdate():
-            with staging.alone(versions):  # or the new version might be pruned for another release
+            with staging.lock_versions(versions):  # or the new version might be pruned for another release
                 _switch(verb, versions)
         case ConfirmUpdate(order_id=order_id):
             state = trial.get_state(versions)

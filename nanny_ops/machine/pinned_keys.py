@@ -24,8 +24,8 @@ class PinnedKeys:
         """Return what is pinned, None where nothing ever was. Raises TrustedKeysBroken."""
         try:
             with self.path.open("rb") as file:
-                found = msgspec.json.decode(file.read(CAP), type=list[TrustedKey])
-            if any(key.key_id != key_id(key.raw) for key in found):
+                keys = msgspec.json.decode(file.read(CAP), type=list[TrustedKey])
+            if any(key.key_id != key_id(key.raw) for key in keys):
                 raise ValueError("a key does not fit its name")  # noqa: TRY301  all that is wrong ends in one error
         except FileNotFoundError:
             return None
@@ -33,7 +33,7 @@ class PinnedKeys:
             raise TrustedKeysBroken(
                 f"{self.path} cannot be read ({error}); run 'nanny-agent register --force'."
             ) from error
-        return found
+        return keys
 
     def save(self, keys: list[TrustedKey]) -> None:
         """Replace the file. Raises SpoolError if it cannot be written."""

@@ -25,7 +25,7 @@ USUAL_OPERATIONS = frozenset({PATCH, INVESTIGATION})
 #: Who must have signed a script: anybody whose key is trusted, or only keys that are not on the control plane.
 ANY_KEY, OFFLINE = "control-plane", "offline"
 #: Maximum signature threshold.
-MOST_SIGNERS = 16
+MAX_SIGNERS = 16
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,7 +52,7 @@ class Policy:
     offline_windows: bool = False
 
     @property
-    def demands_signatures(self) -> bool:
+    def requires_signatures(self) -> bool:
         """Return whether the policy requires signed scripts."""
         return bool(self.signatures) or self.threshold > 1
 
@@ -70,7 +70,7 @@ class Policy:
     def refuses_operation(self, operation: str, target: str) -> str:
         """Return the reason why an operation without modes and scripts is forbidden; empty when it is not.
 
-        :meth:`mistimed` checks the time.
+        :meth:`refuses_time` checks the time.
         """
         return self._refuses_target(target) if operation in self.operations else _no_operation(operation)
 
@@ -80,7 +80,7 @@ class Policy:
         if forbidden or spec.action != "evacuate":
             return forbidden
         guests = (self._refuses_target(str(vmid)) for vmid in spec.guests)
-        return next(filter(None, guests), "") or self.mistimed(now, dry_run=False)
+        return next(filter(None, guests), "") or self.refuses_time(now, dry_run=False)
 
     def refuses_command(self, name: str, target: str) -> str:
         """Return the reason why a command of the catalogue may not be read; empty when it may."""
@@ -93,14 +93,14 @@ class Policy:
             return f"The local policy does not allow the target {target}."
         return ""
 
-    def mistimed(self, now: datetime, *, dry_run: bool) -> str:
+    def refuses_time(self, now: datetime, *, dry_run: bool) -> str:
         """Return why nothing may start now, with the next allowed time; empty if it may start."""
         if self.times is None or (dry_run and self.dry_runs_anytime) or self.times.allow(now):
             return ""
         change = self.times.change(now)
         then = f"next from {change.isoformat(timespec='minutes')} on" if change is not None else "not in two weeks"
-        what = "this" if dry_run else "a change"
-        return f"The local policy does not let {what} begin now: it allows {self.times}, {then}."
+        subject = "this" if dry_run else "a change"
+        return f"The local policy does not let {subject} begin now: it allows {self.times}, {then}."
 
 
 #: The default without a policy file: read-only.
@@ -169,7 +169,7 @@ def _times(path: str, texts: list[str], zone: str) -> Times:
 
 
 def _read(path: str, key: str, value: Any) -> Any:
-    reader: Callable[[str, str, Any], Any] = _READERS.get(key, _words)
+    reader: Callable[[str, str, Any], Any] = _READERS.get(key, _strings)
     return reader(path, key, value)
 
 
@@ -182,8 +182,8 @@ def _mode(path: str, key: str, value: Any) -> str:
 
 def _count(path: str, key: str, value: Any) -> int:
     value = toml_file.unquoted(value)
-    if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= MOST_SIGNERS:
-        raise SettingsError(f"'{key}' in {path} must be a whole number from 1 to {MOST_SIGNERS}.")
+    if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= MAX_SIGNERS:
+        raise SettingsError(f"'{key}' in {path} must be a whole number from 1 to {MAX_SIGNERS}.")
     return value
 
 
@@ -199,14 +199,14 @@ def _texts(path: str, key: str, value: Any) -> list[str]:
     return value
 
 
-def _yes(path: str, key: str, value: Any) -> bool:
+def _boolean(path: str, key: str, value: Any) -> bool:
     value = toml_file.unquoted(value)
     if not isinstance(value, bool):
         raise SettingsError(f"'{key}' in {path} must be true or false.")
     return value
 
 
-def _words(path: str, key: str, value: Any) -> frozenset[str]:
+def _strings(path: str, key: str, value: Any) -> frozenset[str]:
     if not isinstance(value, list) or not all(isinstance(item, str | int) for item in value):
         raise SettingsError(f"'{key}' in {path} must be a list of strings or numbers.")
     words = frozenset(str(item).strip().lower() for item in value)
@@ -233,6 +233,6 @@ _READERS: dict[str, Callable[[str, str, Any], Any]] = {
     "threshold": _count,
     "times": _texts,
     "time_zone": _text,
-    "dry_runs_anytime": _yes,
-    "offline_windows": _yes,
+    "dry_runs_anytime": _boolean,
+    "offline_windows": _boolean,
 }

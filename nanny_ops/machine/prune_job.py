@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 #: Seconds to wait for a busy guest before the first removal.
 BUSY = 300.0
 #: Minimum seconds to wait for a task, however late it was started.
-LEAST = 60.0
+MIN_TASK_TIMEOUT = 60.0
 #: Final results of a snapshot, which the next process need not retry.
 _SETTLED = ("removed", "gone", "refused")
 
@@ -52,10 +52,10 @@ class PruneRun:
         before = job_store.read_result(self.directory, job_store.PARTIAL)
         self.removals = [removal for removal in before.removals if removal.outcome in _SETTLED] if before else []
 
-    def carry_out(self, busy: str = "") -> JobResult:
+    def execute(self, busy: str = "") -> JobResult:
         """Finish the order and return its result; ``busy`` is the reason if nothing can be done now."""
         try:
-            outcome, reason = (Outcome.BLOCKED, f"{busy} Nothing more was removed.") if busy else self._carry_out()
+            outcome, reason = (Outcome.BLOCKED, f"{busy} Nothing more was removed.") if busy else self._execute()
         except (StepFailed, MachineError) as error:
             problem = (error if isinstance(error, StepFailed) else to_step_failed(error)).problem
             outcome, reason = problem.outcome, problem.reason
@@ -66,19 +66,19 @@ class PruneRun:
             outcome = Outcome.PARTIAL
         return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], removals=self.removals)
 
-    def _carry_out(self) -> tuple[Outcome, str]:
+    def _execute(self) -> tuple[Outcome, str]:
         """Remove the order's snapshots and summarize. Raises StepFailed, MachineError before any removal."""
-        found = access.read(self.directory.parent)
-        if found is None:
+        credentials = access.read(self.directory.parent)
+        if credentials is None:
             sentence = "Removing snapshots needs access to the Proxmox VE API, which is not set up for jobs here."
             raise StepFailed(Outcome.NO_PROXMOX, sentence)
-        with contextlib.closing(self.connect(found.access)) as api:
+        with contextlib.closing(self.connect(credentials.access)) as api:
             until = self.pace.tick() + self.job.timeout_seconds
-            node = found.node or local_node(api, os.uname().nodename.partition(".")[0])
+            node = credentials.node or local_node(api, os.uname().nodename.partition(".")[0])
             pve = PveGuest(api, node, self.job.vmid, self.pace)
             guest = pve.find()
             _await_idle(pve, self.pace)
-            preflight.check_quorum(api, found.pmxcfs)
+            preflight.check_quorum(api, credentials.pmxcfs)
             for snapshot in self.job.snapshots:
                 if snapshot.name in {done.name for done in self.removals}:
                     continue
@@ -89,43 +89,43 @@ class PruneRun:
                     raise StepFailed(
                         Outcome.TIMED_OUT, f"{self.job.timeout_seconds} s passed before this snapshot's turn."
                     )
-                self._remove(pve, guest, snapshot, max(LEAST, left))
+                self._remove(pve, guest, snapshot, max(MIN_TASK_TIMEOUT, left))
         return self._summary()
 
-    def _remove(self, pve: PveGuest, guest: Guest, doomed: Doomed, seconds: float) -> None:
+    def _remove(self, pve: PveGuest, guest: Guest, candidate: Doomed, seconds: float) -> None:
         """Remove one snapshot if it exists and its description names the operation given in the order.
 
         Waits ``seconds`` for its task: merging a disk of terabytes takes long.
         """
         try:
-            existing = {found.name: found for found in snapshot.listing(pve.api, guest)}
-            found = existing.get(doomed.name)
-            if found is None:
-                self._note(doomed, "gone", "It was not there any more.")
-            elif not self._is_ours(doomed, found):
-                sentence = f"Neither it nor a record here says that {doomed.operation_id} made it; it is left alone."
-                self._note(doomed, "refused", sentence)
+            existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
+            item = existing.get(candidate.name)
+            if item is None:
+                self._note(candidate, "gone", "It was not there any more.")
+            elif not self._is_ours(candidate, item):
+                sentence = f"Neither it nor a record here says that {candidate.operation_id} made it; it is left alone."
+                self._note(candidate, "refused", sentence)
             else:
-                upid = snapshot.delete(pve.api, guest, doomed.name, seconds=seconds, pace=self.pace)
-                self._note(doomed, "removed", _children(doomed.name, existing), upid)
+                upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace)
+                self._note(candidate, "removed", _children(candidate.name, existing), upid)
         except ProxmoxError as error:
             task = error.details.get("upid")
-            self._note(doomed, "failed", error.message, task.text if isinstance(task, Upid) else "")
+            self._note(candidate, "failed", error.message, task.text if isinstance(task, Upid) else "")
 
-    def _is_ours(self, doomed: Doomed, found: Snapshot) -> bool:
+    def _is_ours(self, candidate: Doomed, existing: Snapshot) -> bool:
         """Return whether the snapshot's description, or the record that was made before it, names the operation."""
-        if not doomed.name.startswith(PREFIX):
+        if not candidate.name.startswith(PREFIX):
             return False
         known = {record.name: record.job_id for record in self.records.of(self.job.vmid)}
-        return doomed.operation_id in (maker_of(found.description), known.get(doomed.name))
+        return candidate.operation_id in (maker_of(existing.description), known.get(candidate.name))
 
-    def _note(self, doomed: Doomed, outcome: RemovalOutcome, reason: str, upid: str = "") -> None:
-        self.removals.append(Removal(name=doomed.name, outcome=outcome, reason=reason[:REASON_CAP], upid=upid))
-        log.info("event=snapshot_pruned job=%s name=%s outcome=%s", self.job.job_id, doomed.name, outcome)
+    def _note(self, candidate: Doomed, outcome: RemovalOutcome, reason: str, upid: str = "") -> None:
+        self.removals.append(Removal(name=candidate.name, outcome=outcome, reason=reason[:REASON_CAP], upid=upid))
+        log.info("event=snapshot_pruned job=%s name=%s outcome=%s", self.job.job_id, candidate.name, outcome)
         job_store.write_partial(self.directory, JobResult(outcome="", reason="", removals=self.removals))
         if outcome in ("removed", "gone"):
             for record in self.records.of(self.job.vmid):
-                if record.name == doomed.name:
+                if record.name == candidate.name:
                     self.records.remove(record)
 
     def _summary(self) -> tuple[Outcome, str]:
@@ -134,10 +134,10 @@ class PruneRun:
         bad = [removal for removal in self.removals if removal.outcome in ("failed", "refused")]
         count = f"{len(removed)} of {len(self.job.snapshots)} snapshots were removed."
         if bad:
-            why = " ".join(f"{removal.name}: {removal.reason}" for removal in bad)
+            reason = " ".join(f"{removal.name}: {removal.reason}" for removal in bad)
             failed = any(removal.outcome == "failed" for removal in bad)
             nothing = Outcome.AGENT_ERROR if failed else Outcome.REFUSED
-            return Outcome.PARTIAL if removed else nothing, f"{count} {why}"
+            return Outcome.PARTIAL if removed else nothing, f"{count} {reason}"
         return (Outcome.OK, count) if removed else (Outcome.NOTHING_TO_DO, "None of them was there any more.")
 
 

@@ -31,7 +31,7 @@ from nanny_ops.machine import container_scripts
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.access import ApiClient
 from nanny_ops.machine.proxmox.guest_agent import Ended
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.target import (
     COMMAND_MARGIN,
     MARGIN,
@@ -40,9 +40,9 @@ from nanny_ops.machine.target import (
     Call,
     Problem,
     RunState,
-    answers,
     folder,
     interpreter_missing,
+    parse_fields,
 )
 from nanny_ops.machine.verbs import ProxmoxAccess
 from nanny_ops.machine.vm_exec import VmExec
@@ -54,9 +54,9 @@ READY = 60.0
 #: The client's exit code if the script's is unknown, and the prefix of its last stderr line in that case.
 LOST, SIGN = 255, "nanny-vm "
 #: Seconds until a run that seems to be gone is checked again: it may just be starting.
-AGAIN = 5.0
+RECHECK_DELAY = 5.0
 _DISK_FULL = "No space left on device"
-_WORDS: tuple[tuple[type[MachineError], Outcome], ...] = (
+_OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
     (GuestStopped, Outcome.TARGET_STOPPED),
     (ProxmoxGone, Outcome.TARGET_UNKNOWN),
     (GuestFileDamaged, Outcome.CHECKSUM_MISMATCH),
@@ -72,7 +72,7 @@ _WORDS: tuple[tuple[type[MachineError], Outcome], ...] = (
 
 def problem_of(error: MachineError) -> Problem:
     """Convert an error in reaching a VM to a job's outcome and reason."""
-    outcome = next((word for kind, word in _WORDS if isinstance(error, kind)), Outcome.AGENT_ERROR)
+    outcome = next((word for kind, word in _OUTCOMES if isinstance(error, kind)), Outcome.AGENT_ERROR)
     return Problem(outcome, error.message)
 
 
@@ -81,12 +81,12 @@ class UnavailableApi:
 
     def __init__(self, error: MachineError) -> None:
         """Store the reason."""
-        self._wrong = error
+        self._error = error
 
     def get(self, path: str, /, **parameters: Any) -> Any:
         """Raise the reason."""
         del path, parameters
-        raise self._wrong
+        raise self._error
 
     post = put = delete = get
 
@@ -94,13 +94,13 @@ class UnavailableApi:
         """Do nothing."""
 
 
-def reach(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -> ApiClient:
+def connect_api(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -> ApiClient:
     """Return the API client for jobs, or a placeholder that raises the reason why there is none."""
     try:
-        found = access.read(jobs_dir)
-        if found is None:
+        credentials = access.read(jobs_dir)
+        if credentials is None:
             raise ProxmoxUnreachable("Virtual machines are reached through Proxmox VE's API; jobs here have none.")
-        return connect(found.access)
+        return connect(credentials.access)
     except MachineError as error:
         return UnavailableApi(error)
 
@@ -154,7 +154,7 @@ class Qemu:
         """Kill the script's whole session inside the machine. Raises MachineError."""
         self.inside.sh(container_scripts.HALT, folder(job_id))
 
-    def explain(self, done: Done) -> Problem | None:
+    def explain(self, done: ProcessResult) -> Problem | None:
         """Return the client's explanation if it could not determine the script's result."""
         if done.exit_code != LOST:
             return None
@@ -162,7 +162,7 @@ class Qemu:
         if not last or not last[0].startswith(SIGN):
             return None
         word, _, reason = last[0].removeprefix(SIGN).partition(" ")
-        outcomes = {outcome for _, outcome in _WORDS} | {Outcome.TARGET_LOST}
+        outcomes = {outcome for _, outcome in _OUTCOMES} | {Outcome.TARGET_LOST}
         return Problem(Outcome(word), plain(reason)) if word in outcomes else None
 
     def unstage(self, call: Call) -> None:
@@ -174,7 +174,7 @@ class Qemu:
         first = self._query_state(job_id)
         if first is not RunState.GONE:
             return first
-        self.sleep(AGAIN)
+        self.sleep(RECHECK_DELAY)
         return self._query_state(job_id)
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
@@ -182,10 +182,10 @@ class Qemu:
         client = [sys.executable, "-P", "-m", "nanny_ops.machine.qemu_client"]
         return [*client, str(self.jobs_dir), str(self.vmid), folder(job_id), *map(str, known)]
 
-    def command(self, argv: Sequence[str], seconds: float) -> Done:
+    def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
         """Run a short command under a timeout in the VM; it has no exit code if the VM cannot be reached."""
         limit = ["timeout", "-k", "2", str(max(1, round(seconds)))]
-        words, began = ["env", f"PATH={STANDARD_PATH}", "LC_ALL=C", *limit, *argv], time.monotonic()
+        words, start_time = ["env", f"PATH={STANDARD_PATH}", "LC_ALL=C", *limit, *argv], time.monotonic()
         try:
             ended = self.inside.run(words, seconds=seconds + COMMAND_MARGIN)
         except MachineError as error:
@@ -193,8 +193,10 @@ class Qemu:
             late = isinstance(error, GuestProgramUnfinished)
         else:
             code, stdout, stderr, late = _code(ended), ended.stdout, ended.stderr, False
-        passed = time.monotonic() - began
-        return Done(argv=tuple(argv), exit_code=code, stdout=stdout, stderr=stderr, timed_out=late, seconds=passed)
+        passed = time.monotonic() - start_time
+        return ProcessResult(
+            argv=tuple(argv), exit_code=code, stdout=stdout, stderr=stderr, timed_out=late, seconds=passed
+        )
 
     def _verify(self, call: Call) -> Problem | None:
         place, wanted = folder(call.job_id), call.interpreter.looked_up
@@ -204,23 +206,23 @@ class Qemu:
         for result in (chmod, done):
             if problem := self._failure(result, "the script could not be verified"):
                 return problem
-        found = answers(done.stdout)
-        if "lacks" in found:
-            return Problem(Outcome.UNSUPPORTED, f"Machine {self.vmid} lacks the program {plain(found['lacks'])}.")
-        if found.get("sha256") != call.sha256:
+        values = parse_fields(done.stdout)
+        if "lacks" in values:
+            return Problem(Outcome.UNSUPPORTED, f"Machine {self.vmid} lacks the program {plain(values['lacks'])}.")
+        if values.get("sha256") != call.sha256:
             reason = f"The script that arrived in machine {self.vmid} is not the one that was sent."
             return Problem(Outcome.CHECKSUM_MISMATCH, reason)
-        if found.get("interpreter") != "yes":
+        if values.get("interpreter") != "yes":
             return interpreter_missing(wanted or call.interpreter.path, f"machine {self.vmid}")
         return None
 
-    def _failure(self, done: Ended, what: str) -> Problem | None:
+    def _failure(self, done: Ended, subject: str) -> Problem | None:
         if done.exit_code == 0:
             return None
         stderr = done.stderr.decode("utf-8", "replace").strip()
         if _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Machine {self.vmid} has no space left in /var/tmp.")
-        message = f"In machine {self.vmid} {what} (exit code {_code(done)}): {plain(stderr[:300])}"
+        message = f"In machine {self.vmid} {subject} (exit code {_code(done)}): {plain(stderr[:300])}"
         return Problem(Outcome.AGENT_ERROR, message)
 
     def _query_state(self, job_id: str) -> RunState:

@@ -33,9 +33,9 @@ from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 
 #: Maximum bytes of each output per poll.
-PIECE = 256 * 1024
+CHUNK_SIZE = 256 * 1024
 #: Seconds between polls: while there is output, and at most.
-PAUSE, LONGEST_PAUSE = 1.0, 5.0
+PAUSE, MAX_PAUSE = 1.0, 5.0
 #: Grace period in seconds for a VM that is stopped, as during a reboot, or a run that seems to be gone.
 STOPPED_GRACE, GONE_GRACE = 180.0, 10.0
 #: Transient errors.
@@ -105,7 +105,7 @@ class Session:
             except _TRANSIENT as error:
                 if self.tick() >= until:
                     return problem_of(error)
-                self.sleep(LONGEST_PAUSE)
+                self.sleep(MAX_PAUSE)
             else:
                 stderr = done.stderr.decode("utf-8", "replace").strip()[:300]
                 return (
@@ -118,28 +118,28 @@ class Session:
         while True:
             now = self.tick()
             try:
-                state, news = self._poll()
+                state, has_output = self._poll()
             except _TRANSIENT as error:
                 unheard_since = now if unheard_since is None else unheard_since
                 if isinstance(error, GuestStopped) and now - unheard_since > STOPPED_GRACE:
                     return problem_of(error)
-                self.sleep(LONGEST_PAUSE)
+                self.sleep(MAX_PAUSE)
                 continue
             unheard_since = None
             gone_since = None if state != GONE else now if gone_since is None else gone_since
-            if state == ENDED and not news:
+            if state == ENDED and not has_output:
                 return self._code()
             if gone_since is not None and now - gone_since > GONE_GRACE:
                 return Problem(
                     Outcome.TARGET_LOST, "The script was interrupted, for example by a restart of its machine."
                 )
-            pause = PAUSE if news else min(pause * 1.5, LONGEST_PAUSE)
+            pause = PAUSE if has_output else min(pause * 1.5, MAX_PAUSE)
             if state != ENDED:
                 self.sleep(pause)
 
     def _poll(self) -> tuple[int, bool]:
         """Relay new output; return the run's state and whether there was any."""
-        done = self.inside.sh(POLL, self.folder, str(self.out), str(self.err), str(PIECE))
+        done = self.inside.sh(POLL, self.folder, str(self.out), str(self.err), str(CHUNK_SIZE))
         if done.exit_code not in (RUNNING, ENDED, GONE):
             raise GuestProgramLost(f"Polling the script failed with exit code {done.exit_code}.")
         for stream, piece in ((self.stdout, done.stdout), (self.stderr, done.stderr)):
@@ -155,14 +155,14 @@ class Session:
                 exit_code = self.inside.run(["cat", f"{self.folder}/code"]).stdout.strip()
                 return int(exit_code) if exit_code.isdigit() else LOST
             except _TRANSIENT:
-                self.sleep(LONGEST_PAUSE)
+                self.sleep(MAX_PAUSE)
 
 
 def _problem(jobs_dir: Path, vmid: int, folder: str, known: tuple[int, int], command: list[str]) -> int | Problem:
-    how = access.read(jobs_dir)
-    if how is None:
+    credentials = access.read(jobs_dir)
+    if credentials is None:
         return Problem(Outcome.REFUSED, "There is no access to the Proxmox VE API, through which machines are reached.")
-    with contextlib.closing(access.connect(how.access)) as api:
+    with contextlib.closing(access.connect(credentials.access)) as api:
         session = Session(VmExec(api, vmid), folder, *known, sys.stdout.buffer, sys.stderr.buffer)
         return (session.begin(command) if command else None) or session.follow()
 

@@ -16,9 +16,9 @@ def notify(word: str, environ: Mapping[str, str]) -> bool:
     if not address.startswith(("/", "@")):
         return False
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as speaker:
-            speaker.settimeout(SEND_TIMEOUT)
-            speaker.sendto(word.encode(), "\0" + address[1:] if address.startswith("@") else address)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sender:
+            sender.settimeout(SEND_TIMEOUT)
+            sender.sendto(word.encode(), "\0" + address[1:] if address.startswith("@") else address)
     except OSError as error:
         log.warning("event=systemd_deaf word=%s reason=%r", word, str(error))
         return False
@@ -27,5 +27,5 @@ def notify(word: str, environ: Mapping[str, str]) -> bool:
 
 def watchdog(environ: Mapping[str, str], pid: int) -> float:
     """Return the interval in seconds within which systemd expects :data:`ALIVE`; 0 if it has no watchdog."""
-    microseconds, meant = environ.get("WATCHDOG_USEC", ""), environ.get("WATCHDOG_PID", str(pid))
-    return int(microseconds) / 1e6 if microseconds.isdecimal() and meant == str(pid) else 0.0
+    microseconds, watched_pid = environ.get("WATCHDOG_USEC", ""), environ.get("WATCHDOG_PID", str(pid))
+    return int(microseconds) / 1e6 if microseconds.isdecimal() and watched_pid == str(pid) else 0.0

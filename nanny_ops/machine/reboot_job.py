@@ -22,7 +22,7 @@ from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.verbs import JobResult, RebootJob
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
@@ -34,12 +34,12 @@ POLL, MARGIN = 5.0, 30
 #: Seconds of an order's time limit reserved for the start, and the minimum for the shutdown.
 START_UP, SHUT_DOWN = 60, 20
 #: Maximum length of the reason shown to logged-in users.
-SHOWN = 200
-LATER = "It is started again as soon as that is possible."
-RUNS_ON = "It was not ended by force. If it still shuts down, it is started again."
-HELD = "Something on it may block reboots, such as molly-guard or an inhibitor."
-DOWN = "It has not shut down yet, and is not ended by force."
-Run = Callable[..., Done]
+MAX_WALL_MESSAGE = 200
+STARTS_LATER = "It is started again as soon as that is possible."
+STILL_RUNNING = "It was not ended by force. If it still shuts down, it is started again."
+HOST_INHIBITED = "Something on it may block reboots, such as molly-guard or an inhibitor."
+NOT_SHUT_DOWN = "It has not shut down yet, and is not ended by force."
+Run = Callable[..., ProcessResult]
 Mark = Callable[..., str]
 
 
@@ -68,7 +68,7 @@ class RebootRun:
         self.problem = str(self.journal.facts.get("problem", ""))
         self.stopped = bool(self.journal.facts.get("stopped"))
 
-    def carry_out(self, release: Callable[[], None] = lambda: None) -> JobResult:
+    def execute(self, release: Callable[[], None] = lambda: None) -> JobResult:
         """Reboot the target at most once, however often this is called, and return the result.
 
         ``release`` unlocks the target for the guest starter.
@@ -108,7 +108,7 @@ class RebootRun:
                 self.problem = f"{error} Nothing was started."
                 return
         self._begin()
-        argv = ["systemctl", "reboot", f"--message=nanny-ops: {_shown(self.job)}"]
+        argv = ["systemctl", "reboot", f"--message=nanny-ops: {_wall_message(self.job)}"]
         try:
             done = self.run(argv, timeout=self.job.timeout_seconds + MARGIN, env=self.environ, cwd="/", cap=65536)
         except (MachineError, OSError) as error:
@@ -132,28 +132,28 @@ class RebootRun:
 
         seconds = shutdown_seconds(self.job)
         try:
-            power.reboot(api, guest, timeout=seconds, force=self.job.force, pace=self.pace, begun=begun)
+            power.reboot(api, guest, timeout=seconds, force=self.job.force, pace=self.pace, on_start=begun)
         except ProxmoxError as error:
             if not self._started.exists():
                 self.problem = f"{error.message} Nothing was started."
                 return
             note(time.time())  # from now on, a stop by anybody else is intentional
             self.stopped = isinstance(error, GuestLeftStopped)
-            self.problem = f"{plain(error.message[:500])} {LATER if self.stopped else RUNS_ON}"
+            self.problem = f"{plain(error.message[:500])} {STARTS_LATER if self.stopped else STILL_RUNNING}"
         else:
             pending_start.remove(folder, vmid)
 
     def _await_boot(self, before: str) -> JobResult:
         """Wait for a new boot marker; a problem ends the wait, unless the guest may still be started in time."""
-        began = clock.parse_stamp(str(self.journal.facts["began"]))
+        start_time = clock.parse_stamp(str(self.journal.facts["began"]))
         while True:
             after = self._marker_or_none()
             proved = bool(after) and after != before
-            over = self.now() >= began + timedelta(seconds=self.job.timeout_seconds)
+            over = self.now() >= start_time + timedelta(seconds=self.job.timeout_seconds)
             if proved or over or (self.problem and not self.stopped):
                 break
             self.pace.sleep(POLL)
-        outcome, reason = self._judge(before, after)
+        outcome, reason = self._evaluate(before, after)
         return JobResult(outcome=outcome.value, reason=reason, before=before, after=after)
 
     def _marker_or_none(self) -> str:
@@ -162,15 +162,15 @@ class RebootRun:
         except MachineError:  # unknown while it is down
             return ""
 
-    def _judge(self, before: str, after: str) -> tuple[Outcome, str]:
+    def _evaluate(self, before: str, after: str) -> tuple[Outcome, str]:
         name = "its boot id" if self.job.vmid is None else "the start of its first process"
         if after and after != before:
             return Outcome.OK, f"It has rebooted: {name} is {after} and was {before}."
         if self.stopped and not after:
             return Outcome.TARGET_STOPPED, self.problem
         if after:
-            why = self.problem or (HELD if self.job.vmid is None else DOWN)
-            return Outcome.NOT_REBOOTED, f"It did not reboot: {name} is still {after}. {why}"
+            reason = self.problem or (HOST_INHIBITED if self.job.vmid is None else NOT_SHUT_DOWN)
+            return Outcome.NOT_REBOOTED, f"It did not reboot: {name} is still {after}. {reason}"
         if self.problem:
             return Outcome.NOT_REBOOTED, f"It did not reboot: {self.problem}"
         sentence = f"It was asked to reboot and did not come up again within {self.job.timeout_seconds} s."
@@ -182,7 +182,7 @@ def shutdown_seconds(job: RebootJob) -> int:
     return max(SHUT_DOWN, job.timeout_seconds - START_UP)
 
 
-def _problem(done: Done) -> str:
+def _problem(done: ProcessResult) -> str:
     if done.timed_out:
         return f"{done.argv[0]} did not come back in time."
     if done.exit_code == 0:
@@ -191,6 +191,6 @@ def _problem(done: Done) -> str:
     return f"{' '.join(done.argv[:2])} ended with exit code {done.exit_code}: {plain(' '.join(stderr)[:300])}"
 
 
-def _shown(job: RebootJob) -> str:
+def _wall_message(job: RebootJob) -> str:
     text = "".join(letter if letter.isprintable() else " " for letter in job.reason)
-    return f"{text[:SHOWN] or 'no reason was given'} ({job.job_id})"
+    return f"{text[:MAX_WALL_MESSAGE] or 'no reason was given'} ({job.job_id})"

@@ -28,7 +28,7 @@ _CHUNK = 65536
 
 
 @dataclass(frozen=True, kw_only=True)
-class Done:
+class ProcessResult:
     """How a program ended. ``exit_code`` is minus the signal's number, None where even SIGKILL had no effect."""
 
     argv: tuple[str, ...]
@@ -55,7 +55,7 @@ def run(
     cwd: str | None = None,
     cap: int = DEFAULT_CAP,
     grace: float = GRACE,
-) -> Done:
+) -> ProcessResult:
     """Run a program to its end and return its output.
 
     ``timeout`` and ``grace`` are seconds, ``cap`` bytes per stream; what exceeds it is read and thrown away. Without
@@ -63,7 +63,7 @@ def run(
     """
     out, err = _Memory(cap), _Memory(cap)
     end = _Child(argv, out, err, stdin=stdin, env=env, cwd=cwd).wait(timeout, grace, lambda: False)
-    return Done(
+    return ProcessResult(
         argv=tuple(argv),
         exit_code=end.exit_code,
         stdout=bytes(out.kept),
@@ -86,14 +86,14 @@ def run_to_files(
     env: Mapping[str, str] | None = None,
     cwd: str | None = None,
     grace: float = GRACE,
-    born: Callable[[int], None] = lambda _leader: None,
+    on_spawn: Callable[[int], None] = lambda _leader: None,
     append: bool = False,
     stdin: bytes | None = None,
-) -> Done:
+) -> ProcessResult:
     """Run a program with its output in two files of at most ``cap`` bytes; a last line marks truncation.
 
     ``stopping`` is called every :data:`TICK` seconds; if it returns true, the program is terminated as at its deadline.
-    ``stdout`` and ``stderr`` of the result hold the last :data:`TAIL` bytes. ``born`` receives the program's session
+    ``stdout`` and ``stderr`` of the result hold the last :data:`TAIL` bytes. ``on_spawn`` gets the program's session
     ID. ``append`` appends to both files. Without ``stdin`` the program reads from /dev/null. A full disk never stops
     the program. Raises ProgramMissing, and OSError if a file cannot be created.
     """
@@ -103,12 +103,12 @@ def run_to_files(
     ):
         out, err = _file(stdout_file, cap, append), _file(two, cap, append)
         child = _Child(argv, out, err, stdin=stdin, env=env, cwd=cwd)
-        born(child.process.pid)
+        on_spawn(child.process.pid)
         end = child.wait(timeout, grace, stopping)
         out.finish()
         err.finish()
-    error = out.trouble or err.trouble
-    return Done(
+    error = out.error or err.error
+    return ProcessResult(
         argv=tuple(argv),
         exit_code=end.exit_code,
         stdout=out.tail,
@@ -170,7 +170,7 @@ class _File:
     size: int = 0
     last: bytearray = field(default_factory=bytearray)
     truncated: bool = False
-    trouble: OSError | None = None
+    error: OSError | None = None
 
     def write(self, data: bytes) -> None:
         self.last += data
@@ -190,7 +190,7 @@ class _File:
                 self.file.write(mark)
             os.fsync(self.file.fileno())
         except OSError as error:
-            self.trouble = self.trouble or error
+            self.error = self.error or error
 
     @property
     def tail(self) -> bytes:
@@ -200,11 +200,11 @@ class _File:
     def _write(self, data: bytes) -> None:
         """Write what fits; after the first failure, record it and discard the rest, so the program never blocks."""
         view = memoryview(data)
-        while view and self.trouble is None:
+        while view and self.error is None:
             try:
                 count = self.file.write(view)
             except OSError as error:
-                self.trouble = error
+                self.error = error
                 self.truncated = True
             else:
                 self.size += count
@@ -242,7 +242,7 @@ class _Child:
         env: Mapping[str, str] | None,
         cwd: str | None,
     ) -> None:
-        self.began = time.monotonic()
+        self.start_time = time.monotonic()
         self.process = _start(argv, stdin, env, cwd)
         self.selector = selectors.DefaultSelector()
         self.input = memoryview(stdin or b"")
@@ -262,18 +262,18 @@ class _Child:
     def wait(self, timeout: float, grace: float, stopping: Callable[[], bool]) -> _End:
         """Transfer data until the program and its pipes have ended, or a deadline passes."""
         try:
-            while not self._over(time.monotonic()):
+            while not self._is_finished(time.monotonic()):
                 self._pump()
                 self._enforce(time.monotonic(), timeout, grace, stopping)
         finally:
             # No exit code means that an exception ended the wait: do not leave the program running unattended.
             if self.kill_at is not None or self.process.returncode is None:
                 signal_session(self.process.pid, signal.SIGKILL)
-                self._nap()
+                self._poll_timeout()
             self._close()
-        return _End(self.process.returncode, self.timed_out, self.stopped, time.monotonic() - self.began)
+        return _End(self.process.returncode, self.timed_out, self.stopped, time.monotonic() - self.start_time)
 
-    def _over(self, now: float) -> bool:
+    def _is_finished(self, now: float) -> bool:
         if self.process.poll() is None and (self.kill_at is None or now < self.kill_at + DRAIN):
             return False
         if self.kill_at is not None and now < self.kill_at and session_members(self.process.pid):
@@ -290,7 +290,7 @@ class _Child:
             if now >= self.kill_at:
                 signal_session(self.process.pid, signal.SIGKILL)
         elif self.process.poll() is None:
-            self.timed_out = now - self.began >= timeout
+            self.timed_out = now - self.start_time >= timeout
             self.stopped = not self.timed_out and stopping()
             if self.timed_out or self.stopped:
                 self.kill_at = now + grace
@@ -298,7 +298,7 @@ class _Child:
 
     def _pump(self) -> None:
         if not self.selector.get_map():
-            self._nap()
+            self._poll_timeout()
             return
         for key, _ in self.selector.select(TICK):
             if key.data is None:
@@ -306,7 +306,7 @@ class _Child:
             else:
                 self._read(key)
 
-    def _nap(self) -> None:
+    def _poll_timeout(self) -> None:
         if self.process.returncode is not None:
             time.sleep(TICK)
             return

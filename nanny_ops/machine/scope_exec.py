@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from nanny_ops.errors import ProgramMissing, VerbRefused
-from nanny_ops.machine.run import Done, run
-from nanny_ops.machine.target import COMMAND_MARGIN, STANDARD_PATH, Here, Run
+from nanny_ops.machine.run import ProcessResult, run
+from nanny_ops.machine.target import COMMAND_MARGIN, STANDARD_PATH, Host, Run
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import plain
@@ -43,9 +43,9 @@ class ScopeExec:
     @property
     def search_path(self) -> str:
         """Return where programs are searched in the target."""
-        return Here(self.path).environment()["PATH"] if self.scope.type == "node" else STANDARD_PATH
+        return Host(self.path).environment()["PATH"] if self.scope.type == "node" else STANDARD_PATH
 
-    def execute(self, argv: Sequence[str], seconds: int) -> Done:
+    def execute(self, argv: Sequence[str], seconds: int) -> ProcessResult:
         """Run a program that ends by itself within ``seconds``.
 
         Raises VerbRefused, with an outcome, if the target cannot be entered.
@@ -62,11 +62,11 @@ class ScopeExec:
         done = self._on_node(
             ["qm" if self.scope.type == "vm" else "pct", "status", str(self.scope.vmid), "--verbose"], 10
         )
-        found = re.search(rb"^pid: (\d+)$", done.stdout, re.MULTILINE)
-        return int(found[1]) if found and int(found[1]) > 1 else None
+        match = re.search(rb"^pid: (\d+)$", done.stdout, re.MULTILINE)
+        return int(match[1]) if match and int(match[1]) > 1 else None
 
-    def _on_node(self, argv: Sequence[str], seconds: int) -> Done:
-        environment = {"PATH": Here(self.path).environment()["PATH"], "LC_ALL": "C"}
+    def _on_node(self, argv: Sequence[str], seconds: int) -> ProcessResult:
+        environment = {"PATH": Host(self.path).environment()["PATH"], "LC_ALL": "C"}
         try:
             done = self.run(argv, timeout=seconds + COMMAND_MARGIN, env=environment, cwd="/", cap=MAX_OUTPUT, grace=1)
         except ProgramMissing as error:
@@ -78,12 +78,12 @@ class ScopeExec:
         return done
 
 
-def error_text(done: Done) -> str:
+def error_text(done: ProcessResult) -> str:
     """Return the end of a program's standard error as one printable line."""
     return plain(" ".join(done.stderr[-400:].decode("utf-8", "replace").split()))
 
 
-def _from_json(done: Done) -> Done:
+def _from_json(done: ProcessResult) -> ProcessResult:
     """Return the result of the program in the VM; qm prints it as JSON with one character per byte."""
     try:
         status = json.loads(done.stdout)

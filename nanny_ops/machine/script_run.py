@@ -11,7 +11,7 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.run import Done, run_to_files
+from nanny_ops.machine.run import ProcessResult, run_to_files
 from nanny_ops.machine.stall_detector import StallDetector
 from nanny_ops.machine.target import Call, Problem, RunState, Target
 from nanny_ops.protocol.operation import Outcome
@@ -26,7 +26,7 @@ REATTACH_PAUSE, REATTACH_TRIES = 5.0, 12
 #: Exit codes with which a container's ``timeout`` ends: its own, and those of a program ended by TERM or KILL.
 ENDED_BY_TIMEOUT = (124, 143, 137)
 #: Exit codes with a special meaning if the script's notes confirm it; another script's 4 may mean anything.
-MEANT = {
+EXIT_OUTCOMES = {
     4: ("partial", Outcome.PARTIAL),
     5: ("blocked", Outcome.BLOCKED),
     6: ("quarantined", Outcome.QUARANTINED),
@@ -43,8 +43,8 @@ UNREACHABLE = (
 
 
 #: The reason reported for a script that cannot be stopped because its target does not respond.
-_STANDS_STILL = {Outcome.TIMED_OUT: "The script's time is over", Outcome.CANCELLED: "The order was cancelled"}
-_GOES_ON = (
+_STOP_REASONS = {Outcome.TIMED_OUT: "The script's time is over", Outcome.CANCELLED: "The order was cancelled"}
+_MAY_CONTINUE = (
     "but the script could not be ended: its target does not answer, for example if a backup has frozen it, "
     "or keeps the script alive. When the target resumes, so does the script, until its own time limit."
 )
@@ -58,15 +58,15 @@ class Cancel:
     halt: Callable[[], None]
     needs_halt: bool
     tick: Callable[[], float] = time.monotonic
-    wished: bool = False
+    requested: bool = False
     tries: int = 0
     last: float = field(default=float("-inf"))
 
     def __call__(self) -> bool:
         """Return True if the local process must be terminated now."""
-        self.wished = self.wished or self.marker.exists()
-        if not self.wished or not self.needs_halt:
-            return self.wished
+        self.requested = self.requested or self.marker.exists()
+        if not self.requested or not self.needs_halt:
+            return self.requested
         if self.tick() - self.last < HALT_PAUSE:
             return False
         if self.tries >= HALT_TRIES:
@@ -83,7 +83,7 @@ class Verdict:
 
     outcome: Outcome
     reason: str
-    done: Done | None = None
+    done: ProcessResult | None = None
 
 
 @dataclass(frozen=True)
@@ -95,11 +95,11 @@ class ScriptRun:
     cap: int
     #: Whether the script survives when the local process is killed.
     needs_halt: bool
-    born: Callable[[int], None] = lambda _leader: None
+    on_spawn: Callable[[int], None] = lambda _leader: None
     log: Callable[[BaseException], None] = lambda _wrong: None
     sleep: Callable[[float], None] = time.sleep
     tick: Callable[[], float] = time.monotonic
-    start: Callable[..., Done] = run_to_files
+    start: Callable[..., ProcessResult] = run_to_files
     #: Seconds without output until ``silent`` is called, a quarter of the script's own time at most; 0 never.
     stall: float = 0.0
     #: Receives the seconds, and the filename prefix of the outputs that have stopped growing.
@@ -109,17 +109,17 @@ class ScriptRun:
     #: Whether a script may be copied and started in one call; a truncated one is still not started.
     at_once: bool = False
 
-    def run(self, call: Call, *, begun: Callable[[], None], prefix: str = "") -> Verdict:
-        """Run a script to its end; ``begun`` is called just before it begins. Raises OSError from ``begun``."""
-        handed = self.target.hand_over(call) if self.at_once else None
-        problem = self.target.stage(call) if handed is None else None
+    def run(self, call: Call, *, on_start: Callable[[], None], prefix: str = "") -> Verdict:
+        """Run a script to its end; ``on_start`` is called just before it begins. Raises OSError from ``on_start``."""
+        handover = self.target.hand_over(call) if self.at_once else None
+        problem = self.target.stage(call) if handover is None else None
         if problem is not None:
             if problem.outcome not in UNREACHABLE:
-                self._tidy(call)
+                self._clean_up(call)
             return Verdict(problem.outcome, problem.reason)
-        begun()
+        on_start()
         stopping = self._stopping(call, prefix)
-        argv, stdin = handed or (self.target.argv(call), None)
+        argv, stdin = handover or (self.target.argv(call), None)
         done = self._start(argv, call, stopping, prefix, **({} if stdin is None else {"stdin": stdin}))
         return self._end(call, done, stopping, prefix)
 
@@ -129,14 +129,14 @@ class ScriptRun:
         for _ in range(REATTACH_TRIES):
             standing = self.target.run_state(call.job_id)
             if standing is RunState.GONE:
-                self._tidy(call)
+                self._clean_up(call)
                 return None
             if standing is not RunState.UNHEARD:
                 return self._end(call, self._follow(call, stopping, prefix), stopping, prefix)
             self.sleep(REATTACH_PAUSE)
         return None
 
-    def _tidy(self, call: Call) -> None:
+    def _clean_up(self, call: Call) -> None:
         """Remove the staged files, unless the target is no longer reachable."""
         try:
             self.target.unstage(call)
@@ -158,11 +158,11 @@ class ScriptRun:
 
     def _start(
         self, argv: list[str], call: Call, stopping: Callable[[], bool], prefix: str, **more: bool | bytes
-    ) -> Done:
+    ) -> ProcessResult:
         stdout, stderr = self._outputs(prefix)
         return self.start(
             argv,
-            born=self.born,
+            on_spawn=self.on_spawn,
             timeout=self.target.deadline(call),
             stdout=stdout,
             stderr=stderr,
@@ -173,31 +173,31 @@ class ScriptRun:
             **more,
         )
 
-    def _follow(self, call: Call, stopping: Callable[[], bool], prefix: str) -> Done:
+    def _follow(self, call: Call, stopping: Callable[[], bool], prefix: str) -> ProcessResult:
         known = tuple(path.stat().st_size if path.exists() else 0 for path in self._outputs(prefix))
         argv = self.target.follow(call.job_id, (known[0], known[1]))
         return self._start(argv, call, stopping, prefix, append=True)
 
-    def _end(self, call: Call, done: Done, stopping: "_Stopping", prefix: str) -> Verdict:
+    def _end(self, call: Call, done: ProcessResult, stopping: "_Stopping", prefix: str) -> Verdict:
         done, problem = self._reattach(call, done, stopping, prefix)
         self.spoke()
-        outcome, reason = judge(
-            done, call.timeout, stopping.cancel.wished, lambda: problem or self.target.explain(done)
+        outcome, reason = evaluate(
+            done, call.timeout, stopping.cancel.requested, lambda: problem or self.target.explain(done)
         )
         if outcome is Outcome.TIMED_OUT and stopping.silence.longest > call.timeout / 2:
             reason += f" It had printed nothing for its last {stopping.silence.longest:.0f} s."
         try:
             if outcome in (Outcome.TIMED_OUT, Outcome.CANCELLED):
                 self.target.halt(call.job_id)
-                if self.needs_halt and (done.timed_out or done.stopped) and not self._is_over(call, done):
-                    return Verdict(Outcome.UNKNOWN, f"{_STANDS_STILL[outcome]}, {_GOES_ON}", done)
+                if self.needs_halt and (done.timed_out or done.stopped) and not self._has_ended(call, done):
+                    return Verdict(Outcome.UNKNOWN, f"{_STOP_REASONS[outcome]}, {_MAY_CONTINUE}", done)
             if outcome not in UNREACHABLE:
                 self.target.unstage(call)
         except (OSError, MachineError) as error:  # the script's result matters more than its cleanup
             self.log(error)
         return Verdict(outcome, reason, done)
 
-    def _is_over(self, call: Call, done: Done) -> bool:
+    def _has_ended(self, call: Call, done: ProcessResult) -> bool:
         """Return whether a script is known to have ended in the target after its local process was killed."""
         for _ in range(HALT_TRIES):
             standing = self.target.run_state(call.job_id)
@@ -208,11 +208,13 @@ class ScriptRun:
             self.sleep(HALT_PAUSE)
         return False
 
-    def _reattach(self, call: Call, done: Done, stopping: "_Stopping", prefix: str) -> tuple[Done, Problem | None]:
+    def _reattach(
+        self, call: Call, done: ProcessResult, stopping: "_Stopping", prefix: str
+    ) -> tuple[ProcessResult, Problem | None]:
         """Reattach for as long as the script keeps running without its local process."""
         until = self.tick() + self.target.deadline(call)
         for _ in range(REATTACH_TRIES):
-            if not (self.needs_halt and _cut_off(done)) or stopping.cancel.wished or self.tick() > until:
+            if not (self.needs_halt and _cut_off(done)) or stopping.cancel.requested or self.tick() > until:
                 break
             standing = self.target.run_state(call.job_id)
             if standing is RunState.GONE:
@@ -245,12 +247,14 @@ class _Stopping:
         return self.cancel()
 
 
-def _cut_off(done: Done) -> bool:
+def _cut_off(done: ProcessResult) -> bool:
     """Return whether a program may have ended without its script: by a signal, or with a code that wrappers use."""
     return not done.timed_out and not done.stopped and (done.exit_code is None or not 0 <= done.exit_code < 126)
 
 
-def judge(done: Done, limit: int, cancelled: bool, explain: Callable[[], Problem | None]) -> tuple[Outcome, str]:
+def evaluate(
+    done: ProcessResult, limit: int, cancelled: bool, explain: Callable[[], Problem | None]
+) -> tuple[Outcome, str]:
     """Return the outcome and reason of a run."""
     if cancelled:
         return Outcome.CANCELLED, "The order was cancelled; the script and its children were ended."
@@ -270,12 +274,12 @@ def judge(done: Done, limit: int, cancelled: bool, explain: Callable[[], Problem
     return Outcome.OK, f"{len(packages)} package{'s' if len(packages) > 1 else ''}."
 
 
-def _ended(done: Done) -> Outcome:
-    word, outcome = MEANT.get(done.exit_code or 0, ("", Outcome.SCRIPT_FAILED))
+def _ended(done: ProcessResult) -> Outcome:
+    word, outcome = EXIT_OUTCOMES.get(done.exit_code or 0, ("", Outcome.SCRIPT_FAILED))
     return outcome if word and note.read(done.stdout).ended == word else Outcome.SCRIPT_FAILED
 
 
-def _failure(done: Done) -> str:
+def _failure(done: ProcessResult) -> str:
     text = masked_end(done.stderr, 4096).decode("utf-8", "replace")
     lines = [line.strip() for line in text.splitlines() if line.strip()]
     last = f": {plain(lines[-1][:1000])}" if lines else "."

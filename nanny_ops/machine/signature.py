@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.verbs import SignatureCheck, VerifySignature
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, encode
 
@@ -45,7 +45,7 @@ def _argv(program: str, directory: Path, verb: VerifySignature) -> list[str]:
     return [program, "pkeyutl", "-verify", "-pubin", "-rawin", *named]
 
 
-def _verdict(done: Done) -> bool:
+def _verdict(done: ProcessResult) -> bool:
     """Accept only one of the two known messages with its matching exit code."""
     if done.exit_code == 0 and GOOD in done.stdout:
         return True

@@ -20,13 +20,13 @@ from nanny_ops.machine.atomic_file import sync_folder
 from nanny_ops.machine.run import run
 from nanny_ops.machine.update_verbs import StageUpdate, TryUpdate, UpdatePhase, UpdateTried
 from nanny_ops.machine.verbs import SignatureCheck, VerifySignature
-from nanny_ops.machine.versions import NOTE, Run, Versions, found, write
+from nanny_ops.machine.versions import NOTE, Run, Versions, find, write
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.release import (
     ARCHIVE_CAP,
     CONTENT_CAP,
     MANIFEST,
-    MOST_ENTRIES,
+    MAX_ENTRIES,
     REQUIREMENTS,
     WHEELS,
     is_version,
@@ -38,11 +38,11 @@ from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, relea
 RESERVE, GROWTH = 64 * 2**20, 5
 #: Seconds for one program of the installation.
 DEADLINE = 900.0
-PIECE = 2**20
+CHUNK_SIZE = 2**20
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8"}
 #: The archive's own pip and its options: no other source, nothing without a hash.
 PIP = "pip.whl/pip"
-PIP_WORDS = (
+PIP_ARGUMENTS = (
     "install", "--quiet", "--no-input", "--disable-pip-version-check", "--no-cache-dir", "--no-index",
     "--require-hashes",
 )  # fmt: skip
@@ -68,7 +68,7 @@ def stage(
     """
     if not is_version(order.version) or not _SHA256.fullmatch(order.sha256):
         raise refusal("The release's version or SHA-256 is malformed.", Outcome.REFUSED)
-    with alone(versions):  # a switch in between would leave no way back
+    with lock_versions(versions):  # a switch in between would leave no way back
         if trial.get_state(versions).phase is UpdatePhase.TRIAL:
             raise MachineError("A version is on trial; another one has to wait.")
         known = versions.installed().get(order.sha256)
@@ -92,7 +92,7 @@ def stage(
         return name
 
 
-def self_test(order: TryUpdate, find: Callable[[], Versions | None] = found, run: Run = run) -> UpdateTried:
+def self_test(order: TryUpdate, find: Callable[[], Versions | None] = find, run: Run = run) -> UpdateTried:
     """Run a staged version's self-test in this process's environment. Raises MachineError."""
     versions = find()
     if versions is None or order.version not in versions.installed().values():
@@ -110,8 +110,8 @@ def check_signatures(order: StageUpdate, verify: Callable[[VerifySignature], Sig
     message, good = release_message(order.release_id, order.sha256), set[str]()
     for signed in order.signatures:
         key = decode(signed.public_key, KEY_SIZE, "public_key")
-        made = decode(signed.signature, SIGNATURE_SIZE, "signature")
-        if verify(VerifySignature(public_key=key, message=message, signature=made)).valid:
+        raw_signature = decode(signed.signature, SIGNATURE_SIZE, "signature")
+        if verify(VerifySignature(public_key=key, message=message, signature=raw_signature)).valid:
             good.add(signed.public_key)
     if len(good) < order.threshold:
         sentence = f"{len(good)} of {order.threshold} keys have signed this release; it was not installed."
@@ -138,7 +138,7 @@ def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None)
             sentence = f"{free // 2**20} MiB are free in the versions directory, which is too little for two versions."
             raise refusal(sentence, Outcome.DISK_FULL)
         left = ARCHIVE_CAP
-        while left > 0 and (piece := source.read(PIECE)):
+        while left > 0 and (piece := source.read(CHUNK_SIZE)):
             left -= len(piece)
             checksum.update(piece)
             copy.write(piece)
@@ -155,12 +155,12 @@ def _install(
     if version != order.version:
         raise refusal(f"The archive holds version {version}, and {order.version} was ordered.")
     keep = {versions.current, name}
-    _unused(versions, keep, processes)
+    _check_unused(versions, keep, processes)
     versions.prune(keep)
     shutil.rmtree(home, ignore_errors=True)
     words = ["--find-links", str(tree / WHEELS), "--requirement", str(tree / REQUIREMENTS)]
     _run(run, [python, "-I", "-m", "venv", "--without-pip", str(home)], versions)
-    _run(run, [str(home / "bin/python"), "-I", str(tree / PIP), *PIP_WORDS, *words], versions)
+    _run(run, [str(home / "bin/python"), "-I", str(tree / PIP), *PIP_ARGUMENTS, *words], versions)
     output = _run(run, [str(home / "bin/nanny-agent"), "--version"], versions)
     if output.split()[-1:] != [version]:
         raise refusal(f"The installed program reports {output!r}, not version {version}.")
@@ -176,12 +176,12 @@ def _run(run: Run, argv: list[str], versions: Versions) -> str:
     if done.exit_code == 0:
         return done.stdout.decode(errors="replace").strip()
     output = (done.stderr or done.stdout).decode(errors="replace").strip()
-    full = "No space left" in output or shutil.disk_usage(versions.prefix).free < PIECE
+    full = "No space left" in output or shutil.disk_usage(versions.prefix).free < CHUNK_SIZE
     ending = "took too long" if done.timed_out else f"ended with {done.exit_code}: {output[-500:]}"
     raise refusal(f"{Path(argv[0]).name} {ending}", Outcome.DISK_FULL if full else Outcome.UPDATE_FAILED)
 
 
-def _unused(versions: Versions, keep: set[str], processes: Path) -> None:
+def _check_unused(versions: Versions, keep: set[str], processes: Path) -> None:
     """Raise MachineError while something, such as a job, still runs from a version that would be removed."""
     gone = [path.name for path in (versions.prefix / "versions").iterdir() if path.name not in keep]
     marks = [f"{versions.home(name)}/".encode() for name in gone]
@@ -195,7 +195,7 @@ def _unused(versions: Versions, keep: set[str], processes: Path) -> None:
 
 
 @contextmanager
-def alone(versions: Versions) -> Iterator[None]:
+def lock_versions(versions: Versions) -> Iterator[None]:
     """Hold the lock for changing versions. Raises MachineError if another process holds it."""
     with (versions.prefix / ".lock").open("w") as file:
         try:
@@ -205,7 +205,7 @@ def alone(versions: Versions) -> Iterator[None]:
         yield
 
 
-def unpack(archive: Path, folder: Path, most: int = MOST_ENTRIES) -> None:
+def unpack(archive: Path, folder: Path, most: int = MAX_ENTRIES) -> None:
     """Write an archive's files below a folder. Raises VerbRefused for any other kind of entry, OSError."""
     left = CONTENT_CAP
     try:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.package_list import plain
-from nanny_ops.protocol.redaction import LONGEST_LINE, masked_end
+from nanny_ops.protocol.redaction import MAX_LINE, masked_end
 
 #: The file's name, bytes read from the end of each output, and how many last lines are reported.
 NAME, TAIL, LINES = "silent", 4096, 3
@@ -81,8 +81,8 @@ def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> s
     since = clock.stamp(now - timedelta(seconds=seconds))
     last = [line for name in ("stdout", "stderr") for line in _last_lines(directory / f"{prefix}{name}")]
     suffix = f" Its last output: {' | '.join(last)}" if last else " It has printed nothing at all."
-    who = f"The script of {prefix.rstrip('.')}" if prefix else "The script"
-    sentence = f"{who} has printed nothing since {since}.{suffix}"
+    subject = f"The script of {prefix.rstrip('.')}" if prefix else "The script"
+    sentence = f"{subject} has printed nothing since {since}.{suffix}"
     (directory / NAME).write_text(sentence)
     return sentence
 
@@ -99,8 +99,8 @@ def read(directory: Path) -> str:
 def _last_lines(file: Path) -> list[str]:
     try:
         with file.open("rb") as opened:
-            opened.seek(max(0, _size(file) - TAIL - LONGEST_LINE))
-            text = masked_end(opened.read(TAIL + LONGEST_LINE), TAIL).decode("utf-8", "replace")
+            opened.seek(max(0, _size(file) - TAIL - MAX_LINE))
+            text = masked_end(opened.read(TAIL + MAX_LINE), TAIL).decode("utf-8", "replace")
     except FileNotFoundError:
         return []
     lines = [plain(line.strip()) for line in text.splitlines() if line.strip()]

@@ -20,7 +20,7 @@ from pathlib import Path
 from nanny_ops.errors import MachineError, VerbRefused
 from nanny_ops.machine import pending_start, qemu, readiness, stall_detector, target_busy, target_lock
 from nanny_ops.machine.boot import find_live_session, mark_session
-from nanny_ops.machine.integrity import forged, sealed
+from nanny_ops.machine.integrity import check_job, sealed
 from nanny_ops.machine.job import BUSY
 from nanny_ops.machine.job_store import read_order, supervised, sync, write_result
 from nanny_ops.machine.plan import Plan
@@ -35,7 +35,7 @@ from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.prune_job import PruneRun
 from nanny_ops.machine.reboot_job import RebootRun
 from nanny_ops.machine.restart_job import restart
-from nanny_ops.machine.run import Done, daemonize, run_to_files, signal_session
+from nanny_ops.machine.run import ProcessResult, daemonize, run_to_files, signal_session
 from nanny_ops.machine.script_run import ScriptRun, Verdict, packages_or_none, shell_code
 from nanny_ops.machine.shebang import parse as parse_shebang
 from nanny_ops.machine.target import MARGIN, Call, Target, choose
@@ -48,7 +48,7 @@ from nanny_ops.protocol.patch_report import PatchReport
 log = logging.getLogger("nanny_ops.machine.supervisor")  # whose __name__ is __main__
 #: Seconds between two checks of a script that has lost its supervisor, and until it is killed after a cancel.
 ORPHAN_PAUSE, ORPHAN_GRACE = 1.0, 10.0
-UNTOUCHED = "The order was cancelled before its script began; nothing was changed."
+NOTHING_CHANGED = "The order was cancelled before its script began; nothing was changed."
 
 Choose = Callable[[int | None, Mapping[str, str]], Target]
 Connect = Callable[[ProxmoxAccess], access.ApiClient]
@@ -68,45 +68,45 @@ class Supervisor:
     pace: Pace = field(default_factory=Pace)
     #: The clock used while a script runs, and the function that runs a program with its output in files.
     script_pace: Pace = field(default_factory=Pace)
-    start: Callable[..., Done] = run_to_files
+    start: Callable[..., ProcessResult] = run_to_files
     open_journal: Callable[[Path, Callable[[], datetime]], Journal] = Journal
 
     def supervise(self) -> None:
         """Run the job, or resume it after another supervisor was killed. The caller holds the job's lock."""
         if (self.directory / "result.json").exists():
             return
-        began = self.now()
+        start_time = self.now()
         log.info("event=job_supervised job=%s", self.directory.name)
         journal = self.open_journal(self.directory, self.now)
         if journal.facts.get("began"):
-            began = clock.parse_stamp(journal.facts["began"])
-        result, ended = self._carry_out(journal), self.now()
-        milliseconds = max(0, round((ended - began).total_seconds() * 1000))
-        at, until = clock.stamp(began), clock.stamp(ended)
+            start_time = clock.parse_stamp(journal.facts["began"])
+        result, ended = self._execute(journal), self.now()
+        milliseconds = max(0, round((ended - start_time).total_seconds() * 1000))
+        at, until = clock.stamp(start_time), clock.stamp(ended)
         write_result(self.directory, replace(result, started_at=at, finished_at=until, duration_ms=milliseconds))
         log.info("event=job_over job=%s outcome=%s reason=%r", self.directory.name, result.outcome, result.reason[:300])
 
-    def _carry_out(self, journal: Journal) -> JobResult:
-        begun = (self.directory / "started").exists() or journal.begun_anything
-        if not begun and (self.directory / "cancel").exists():
-            return _result(Verdict(Outcome.CANCELLED, UNTOUCHED))
+    def _execute(self, journal: Journal) -> JobResult:
+        started = (self.directory / "started").exists() or journal.has_entries
+        if not started and (self.directory / "cancel").exists():
+            return _result(Verdict(Outcome.CANCELLED, NOTHING_CHANGED))
         job = read_order(self.directory)
-        if problem := forged(job, journal.facts.get("seal", "") if begun else self.seal):
+        if problem := check_job(job, journal.facts.get("seal", "") if started else self.seal):
             lost = Verdict(Outcome.UNKNOWN, SCRIPT_LOST)  # and without a good order nothing may be done about it
-            return _result(lost if begun else Verdict(problem.outcome, problem.reason))
+            return _result(lost if started else Verdict(problem.outcome, problem.reason))
         with ExitStack() as stack:
-            busy = self._occupy(job, stack, begun=begun)
-            if busy and not begun:
+            busy = self._lock_target(job, stack, started=started)
+            if busy and not started:
                 return _result(Verdict(Outcome.BLOCKED, busy))
             if isinstance(job, ScriptJob):
-                return self._run_script(job, journal, stack, begun=begun)
-            if not begun:
+                return self._run_script(job, journal, stack, started=started)
+            if not started:
                 journal.note(seal=self.seal, began=clock.stamp(self.now()))
             if isinstance(job, RestartJob | DrainJob):
                 return self._run_programs(job, busy)
             if isinstance(job, PruneJob):
-                return PruneRun(self.directory, job, self.connect, self.pace).carry_out(busy)
-            return RebootRun(self.directory, job, journal, self.environ, now=self.now).carry_out(stack.close)
+                return PruneRun(self.directory, job, self.connect, self.pace).execute(busy)
+            return RebootRun(self.directory, job, journal, self.environ, now=self.now).execute(stack.close)
 
     def _run_programs(self, job: RestartJob | DrainJob, busy: str) -> JobResult:
         if busy and not (self.directory / "started").exists():
@@ -118,33 +118,35 @@ class Supervisor:
 
         return drain(self.directory, job, path, self.connect)
 
-    def _occupy(self, job: Job, stack: ExitStack, *, begun: bool) -> str:
+    def _lock_target(self, job: Job, stack: ExitStack, *, started: bool) -> str:
         """Lock the target until the stack exits; return the reason if it is busy.
 
         Takes the lock, then checks for work that runs without one: an orphaned script, or a reboot in progress. A
         script that has already started is finished regardless, and a started reboot only has to be monitored.
         """
         reboots = isinstance(job, RebootJob)
-        if reboots and begun:
+        if reboots and started:
             return ""
         jobs_dir, hold = self.directory.parent, target_lock.for_reboot if reboots else target_lock.for_job
         try:
             stack.enter_context(hold(jobs_dir, job.job_id, job.vmid))
-            if not begun:
-                target_busy.demand_free(jobs_dir, job, target_busy.without_supervisor)
+            if not started:
+                target_busy.require_free(jobs_dir, job, target_busy.without_supervisor)
         except VerbRefused as busy:
-            if begun:
+            if started:
                 self._log(busy)
             return busy.message
         return ""
 
-    def _run_script(self, job: ScriptJob, journal: Journal, stack: ExitStack, *, begun: bool) -> JobResult:
+    def _run_script(self, job: ScriptJob, journal: Journal, stack: ExitStack, *, started: bool) -> JobResult:
         if parse_shebang(job.script) is None:
             sentence = "The script has no '#!' line with the full path of a program."
             return _result(Verdict(Outcome.INTERPRETER_MISSING, sentence))
         call, context = self._call(job, stack), self._context(job, journal, stack)
-        workflow = Workflow(context, lambda begun: self._run(context, call, begun), lambda: self._resume(context, call))
-        verdict = workflow.resume() if begun else self._begin(workflow, job)
+        workflow = Workflow(
+            context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
+        )
+        verdict = workflow.resume() if started else self._begin(workflow, job)
         return _result(verdict, workflow.report(verdict))
 
     def _begin(self, workflow: Workflow, job: ScriptJob) -> Verdict:
@@ -175,7 +177,7 @@ class Supervisor:
             target=target,
             cap=job.output_cap,
             needs_halt=job.vmid is not None,
-            born=self._remember,
+            on_spawn=self._record_session,
             log=self._log,
             sleep=self.script_pace.sleep,
             tick=self.script_pace.tick,
@@ -208,36 +210,36 @@ class Supervisor:
         if job.vmid is None or job.guest == "lxc":
             return self.choose(job.vmid, self.environ)
         jobs_dir = self.directory.parent
-        api = qemu.reach(jobs_dir, self.connect)
+        api = qemu.connect_api(jobs_dir, self.connect)
         stack.callback(api.close)
         return qemu.Qemu(job.vmid, VmExec(api, job.vmid, self.pace), jobs_dir, self.environ, self.pace.sleep)
 
     def _proxmox(self, stack: ExitStack) -> tuple[Api | None, str, Path, str]:
         """Return the API client, this node's name and the cluster file system's path, or why there is no API."""
         try:
-            found = access.read(self.directory.parent)
-            if found is None:
+            credentials = access.read(self.directory.parent)
+            if credentials is None:
                 return None, "", PMXCFS, "no access to its API is set up for jobs."
-            api = self.connect(found.access)
+            api = self.connect(credentials.access)
         except MachineError as error:
             return None, "", PMXCFS, error.message
         stack.callback(api.close)
-        node = found.node or local_node(api, os.uname().nodename.partition(".")[0])
-        return api, node, found.pmxcfs, ""
+        node = credentials.node or local_node(api, os.uname().nodename.partition(".")[0])
+        return api, node, credentials.pmxcfs, ""
 
-    def _run(self, context: JobContext, call: Call, begun: Callable[[], None]) -> Verdict:
+    def _run(self, context: JobContext, call: Call, on_start: Callable[[], None]) -> Verdict:
         def mark_begun() -> None:
-            begun()
+            on_start()
             (self.directory / "started").touch(mode=0o600, exist_ok=False)
             sync(self.directory)
 
-        return _judge(context.job, context.scripts.run(call, begun=mark_begun))
+        return _evaluate(context.job, context.scripts.run(call, on_start=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> Verdict | None:
         """Reattach to a script that another supervisor started, after its leftover local processes have ended."""
         self._await_orphan(context, kill=context.job.vmid is not None)
         verdict = context.scripts.resume(call)
-        return None if verdict is None else _judge(context.job, verdict)
+        return None if verdict is None else _evaluate(context.job, verdict)
 
     def _await_orphan(self, context: JobContext, *, kill: bool) -> None:
         """Wait for the script's local session; a ``pct exec`` client is killed, since the script survives that."""
@@ -255,7 +257,7 @@ class Supervisor:
             if time.monotonic() > until + ORPHAN_GRACE:
                 return
 
-    def _remember(self, leader: int) -> None:
+    def _record_session(self, leader: int) -> None:
         """Record the script's session for a later supervisor."""
         try:
             (self.directory / "session").write_text(mark_session(leader))
@@ -276,7 +278,7 @@ class Supervisor:
         self._log(error)
 
 
-def _judge(job: ScriptJob, verdict: Verdict) -> Verdict:
+def _evaluate(job: ScriptJob, verdict: Verdict) -> Verdict:
     """Return a script's result; a script with free-form output has succeeded if it exits with 0."""
     if job.output == "text" and verdict.outcome in (Outcome.BAD_OUTPUT, Outcome.NOTHING_TO_DO, Outcome.OK):
         return replace(verdict, outcome=Outcome.OK, reason="The script ended with exit code 0.")
@@ -300,7 +302,7 @@ def main(argv: list[str], environ: MutableMapping[str, str] = os.environ) -> int
     """Take the job's lock, detach from the caller, and carry the job out; the exit code is for the launcher only."""
     directory = Path(argv[1])
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
-    return run_job(directory, argv[2], environ, lambda code: None if code else _settle(argv[3:], environ))
+    return run_job(directory, argv[2], environ, lambda code: None if code else _detach(argv[3:], environ))
 
 
 def run_job(directory: Path, seal: str, environ: Mapping[str, str], settled: Callable[[int], None]) -> int:
@@ -319,7 +321,7 @@ def run_job(directory: Path, seal: str, environ: Mapping[str, str], settled: Cal
     return 0
 
 
-def _settle(options: list[str], environ: MutableMapping[str, str]) -> None:
+def _detach(options: list[str], environ: MutableMapping[str, str]) -> None:
     """Detach from the launcher, which may end now; the script gets no variables that systemd set for this process."""
     if "--in-unit" not in options:
         daemonize()

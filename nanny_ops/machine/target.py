@@ -11,12 +11,12 @@ from typing import Protocol
 
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine import container_scripts
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.shebang import Interpreter
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import plain
 
-Run = Callable[..., Done]
+Run = Callable[..., ProcessResult]
 
 #: Timeout in seconds of a short pct call; each starts a large Perl program, and a frozen container never responds.
 PCT_TIMEOUT = 60.0
@@ -102,7 +102,7 @@ class Target(Protocol):
     def halt(self, job_id: str, /) -> None:
         """Kill the script and its children, if killing the local process does not."""
 
-    def explain(self, done: Done, /) -> Problem | None:
+    def explain(self, done: ProcessResult, /) -> Problem | None:
         """Return the cause of a failure if it is the target's and not the script's."""
 
     def unstage(self, call: Call, /) -> None:
@@ -114,12 +114,12 @@ class Target(Protocol):
     def follow(self, job_id: str, known: tuple[int, int], /) -> list[str]:
         """Return the local command that relays the rest of a run; ``known`` bytes of its outputs were already read."""
 
-    def command(self, argv: Sequence[str], seconds: float, /) -> Done:
+    def command(self, argv: Sequence[str], seconds: float, /) -> ProcessResult:
         """Run a short command in the target, leaving no process behind. Raises ProgramMissing."""
 
 
 @dataclass(frozen=True)
-class Here:
+class Host:
     """This host."""
 
     path: str = os.defpath
@@ -153,7 +153,7 @@ class Here:
     def halt(self, job_id: str) -> None:
         """Do nothing: the script's session was killed with the local process."""
 
-    def explain(self, done: Done) -> Problem | None:
+    def explain(self, done: ProcessResult) -> Problem | None:
         """Return None: the host has no causes outside the script."""
 
     def unstage(self, call: Call) -> None:
@@ -169,7 +169,7 @@ class Here:
         del job_id, known
         return ["false"]
 
-    def command(self, argv: Sequence[str], seconds: float) -> Done:
+    def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
         """Run a short command. Raises ProgramMissing."""
         return run(argv, timeout=seconds, env=self.environment(), cwd="/", cap=COMMAND_CAP)
 
@@ -228,15 +228,15 @@ class Lxc:
         """Kill the script's whole session inside the container; killing ``pct exec`` does not."""
         self._run_pct(*self._exec("sh", "-c", container_scripts.HALT, "sh", folder(job_id)))
 
-    def explain(self, done: Done) -> Problem | None:
+    def explain(self, done: ProcessResult) -> Problem | None:
         """Distinguish a container that stopped, vanished or froze from a script that failed."""
         stderr = done.stderr.decode("utf-8", "replace").strip()
-        if done.exit_code in (2, 255) and len(stderr.splitlines()) == 1 and self._pct_says(stderr) is not None:
-            return self._pct_says(stderr)
+        if done.exit_code in (2, 255) and len(stderr.splitlines()) == 1 and self._pct_problem(stderr) is not None:
+            return self._pct_problem(stderr)
         if done.exit_code == container_scripts.NO_PIPES and _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Container {self.vmid} has no space left in /var/tmp.")
-        if done.exit_code == container_scripts.NO_PIPES and stderr.startswith(container_scripts.HANDED):
-            return self._not_run(stderr.removeprefix(container_scripts.HANDED))
+        if done.exit_code == container_scripts.NO_PIPES and stderr.startswith(container_scripts.HAND_OVER_PREFIX):
+            return self._not_run(stderr.removeprefix(container_scripts.HAND_OVER_PREFIX))
         if done.exit_code is not None and 0 <= done.exit_code < 126:
             return None
         status = self._run_pct("pct", "status", str(self.vmid))
@@ -259,7 +259,7 @@ class Lxc:
         """Return the ``pct exec`` that prints the rest of a run's files."""
         return self._exec("sh", "-c", container_scripts.FOLLOW, "sh", folder(job_id), *map(str, known))
 
-    def command(self, argv: Sequence[str], seconds: float) -> Done:
+    def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
         """Run a short command under the container's own deadline. Raises ProgramMissing."""
         limit = ["timeout", "-k", "2", str(max(1, round(seconds)))]
         argv = self._exec("env", f"PATH={STANDARD_PATH}", "LC_ALL=C", *limit, *argv)
@@ -274,12 +274,12 @@ class Lxc:
         done = self.run(receive, stdin=script, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
         if problem := self._failure(done, "the script could not be copied to a private folder in /var/tmp"):
             return problem
-        found = answers(done.stdout)
-        if "lacks" in found:
-            return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(found['lacks'])}.")
-        if found.get("sha256") != call.sha256:
-            return self._torn()
-        if found.get("interpreter") != "yes":
+        values = parse_fields(done.stdout)
+        if "lacks" in values:
+            return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(values['lacks'])}.")
+        if values.get("sha256") != call.sha256:
+            return self._checksum_problem()
+        if values.get("interpreter") != "yes":
             return interpreter_missing(wanted or call.interpreter.path, f"container {self.vmid}")
         return None
 
@@ -287,12 +287,12 @@ class Lxc:
         """Return why a script that was handed over has not been run."""
         word, _, more = stderr.partition(" ")
         if word == "torn":
-            return self._torn()
+            return self._checksum_problem()
         if word == "interpreter":
             return Problem(Outcome.INTERPRETER_MISSING, f"Container {self.vmid} lacks what the script's '#!' names.")
         return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(more[:64])}.")
 
-    def _torn(self) -> Problem:
+    def _checksum_problem(self) -> Problem:
         sentence = f"The script that arrived in container {self.vmid} is not the one that was sent."
         return Problem(Outcome.CHECKSUM_MISMATCH, sentence)
 
@@ -308,7 +308,7 @@ class Lxc:
     def _inner(self, call: Call) -> list[str]:
         return [*call.interpreter.argv, f"{folder(call.job_id)}/script", *call.arguments]
 
-    def _failure(self, done: Done, what: str) -> Problem | None:
+    def _failure(self, done: ProcessResult, subject: str) -> Problem | None:
         stderr = done.stderr.decode("utf-8", "replace").strip()
         if done.timed_out:
             reason = f"Container {self.vmid} does not answer; it may be frozen by a backup."
@@ -317,11 +317,12 @@ class Lxc:
             return None
         if _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Container {self.vmid} has no space left in /var/tmp.")
-        return self._pct_says(stderr) or Problem(
-            Outcome.AGENT_ERROR, f"In container {self.vmid} {what} (exit code {done.exit_code}): {plain(stderr[:300])}"
+        return self._pct_problem(stderr) or Problem(
+            Outcome.AGENT_ERROR,
+            f"In container {self.vmid} {subject} (exit code {done.exit_code}): {plain(stderr[:300])}",
         )
 
-    def _pct_says(self, stderr: str) -> Problem | None:
+    def _pct_problem(self, stderr: str) -> Problem | None:
         if _STOPPED.search(stderr):
             return Problem(Outcome.TARGET_STOPPED, f"Container {self.vmid} is not running.")
         if _UNKNOWN.search(stderr):
@@ -333,11 +334,11 @@ class Lxc:
     def _exec(self, *inner: str) -> list[str]:
         return ["pct", "exec", str(self.vmid), "--", *inner]
 
-    def _run_pct(self, *argv: str) -> Done:
+    def _run_pct(self, *argv: str) -> ProcessResult:
         return self.run(argv, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
 
 
-def answers(stdout: bytes) -> dict[str, str]:
+def parse_fields(stdout: bytes) -> dict[str, str]:
     """Parse the keys and values that VERIFY prints."""
     pairs = (line.partition(" ") for line in stdout.decode("utf-8", "replace").splitlines())
     return {word: value for word, _, value in pairs}
@@ -360,4 +361,4 @@ def choose(vmid: int | None, environ: Mapping[str, str], run: Run = run) -> Targ
     pct passes its environment to the container, whose root can read it, so it gets only PATH from ours.
     """
     path = environ.get("PATH", os.defpath)
-    return Here(path) if vmid is None else Lxc(vmid, {"PATH": path, "LC_ALL": "C"}, run)
+    return Host(path) if vmid is None else Lxc(vmid, {"PATH": path, "LC_ALL": "C"}, run)

@@ -34,7 +34,7 @@ def without_supervisor(jobs_dir: Path) -> list[JobEntry]:
     return [item for item in list_open(jobs_dir) if _reboots(jobs_dir, item, job.is_orphaned(jobs_dir, item.job_id))]
 
 
-def demand_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
+def require_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
     """Raise VerbRefused if another job is running on the same target, or either job reboots the host.
 
     A snapshot removal waits for every unfinished job, which may still roll the guest back to a snapshot.

@@ -55,7 +55,7 @@ def _held(jobs_dir: Path, name: str, order_id: str, *, shared: bool = False) -> 
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(folder / f"{name}.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        if not _seize(descriptor, fcntl.LOCK_SH if shared else fcntl.LOCK_EX):
+        if not _try_lock(descriptor, fcntl.LOCK_SH if shared else fcntl.LOCK_EX):
             raise _refusal(folder, name)
         if not shared:
             with contextlib.suppress(OSError):  # on a full disk it is held without a name
@@ -66,10 +66,10 @@ def _held(jobs_dir: Path, name: str, order_id: str, *, shared: bool = False) -> 
         os.close(descriptor)
 
 
-def _seize(descriptor: int, how: int) -> bool:
+def _try_lock(descriptor: int, mode: int) -> bool:
     for _ in range(TRIES):
         try:
-            fcntl.flock(descriptor, how | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
         except BlockingIOError:
             time.sleep(PAUSE)
         else:
@@ -78,16 +78,16 @@ def _seize(descriptor: int, how: int) -> bool:
 
 
 def _refusal(folder: Path, name: str) -> VerbRefused:
-    found = holders(folder)
-    what = {MACHINE: "this machine", HOST: "the host"}.get(name, f"guest {name}")
-    who = found.get(name) or ", ".join(sorted(set(found.values()))) or "another order"
-    return VerbRefused(f"{who} is running on {what}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
+    by_name = holders(folder)
+    label = {MACHINE: "this machine", HOST: "the host"}.get(name, f"guest {name}")
+    subject = by_name.get(name) or ", ".join(sorted(set(by_name.values()))) or "another order"
+    return VerbRefused(f"{subject} is running on {label}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
 
 
 def holders(folder: Path) -> dict[str, str]:
     """Return which order holds which target; one that has only just taken it may still be without a name."""
-    found = {path.stem: _holder(path) for path in sorted(folder.glob("*.lock"))}
-    return {name: holder for name, holder in found.items() if holder}
+    by_name = {path.stem: _holder(path) for path in sorted(folder.glob("*.lock"))}
+    return {name: holder for name, holder in by_name.items() if holder}
 
 
 def _holder(path: Path) -> str:

@@ -81,11 +81,11 @@ def _zone(name: str) -> ZoneInfo:
 
 
 def _window(text: str) -> Window:
-    found = _WINDOW.fullmatch(text)
-    if found is None:
+    match = _WINDOW.fullmatch(text)
+    if match is None:
         raise SettingsError(f"'{text}' is not a valid time; write 'mon-fri 22:00-05:00', 'sat,sun' or '01:30-04:00'.")
-    days = _days(found[1], text) if found[1] else frozenset(range(7))
-    clock = [part for part in found.groups()[1:] if part is not None]
+    days = _days(match[1], text) if match[1] else frozenset(range(7))
+    clock = [part for part in match.groups()[1:] if part is not None]
     if not clock:
         return Window(days, 0, DAY)
     start, end = _minutes(clock[0], clock[1], text), _minutes(clock[2], clock[3], text)
@@ -106,7 +106,7 @@ def _days(text: str, whole: str) -> frozenset[int]:
 
 
 def _minutes(hour: str, minute: str, whole: str) -> int:
-    found = int(hour) * 60 + int(minute)
-    if int(minute) > 59 or found > DAY:
+    minutes = int(hour) * 60 + int(minute)
+    if int(minute) > 59 or minutes > DAY:
         raise SettingsError(f"'{hour}:{minute}' in '{whole}' is not a time of day.")
-    return found
+    return minutes

@@ -29,7 +29,7 @@ def describe(root: Path = Path("/"), which: Callable[[str], str | None] = _which
         "bcc": any((root / place).exists() for place in BCC),
         "tracefs": kprobes is not None,
     }
-    tracers = [name for name, found in present.items() if found]
+    tracers = [name for name, available in present.items() if available]
     return TracingFacts(tracers=tracers, btf=(root / _BTF).exists(), kprobes=kprobes, problem=problem)
 
 

@@ -15,7 +15,7 @@ from nanny_ops.machine.versions import Versions, read_json, write
 
 TRIAL, START, FAILED = "trial", "start", "failed.json"
 #: Releases that are remembered as failed.
-MOST_FAILED = 16
+MAX_FAILED = 16
 #: Where the starter is in the package.
 SOURCE = "start.sh"
 
@@ -85,7 +85,7 @@ def failed(versions: Versions) -> list[str]:
 def mark_failed(versions: Versions, sha256: str) -> None:
     """Record a release as failed, so that it is refused from now on. Raises OSError."""
     kept = [*(version for version in failed(versions) if version != sha256), sha256]
-    write(versions.prefix / FAILED, json.dumps({"sha256": kept[-MOST_FAILED:]}) + "\n")
+    write(versions.prefix / FAILED, json.dumps({"sha256": kept[-MAX_FAILED:]}) + "\n")
 
 
 def clear_failed(versions: Versions, sha256: str) -> None:

@@ -10,7 +10,7 @@ from typing import Literal
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.machine.policy import OFFLINE, Policy
 from nanny_ops.protocol import text_file
-from nanny_ops.protocol.signature import KEY_SIZE, MOST_KEYS, Origin, decode, key_id
+from nanny_ops.protocol.signature import KEY_SIZE, MAX_KEYS, Origin, decode, key_id
 
 #: The owner's file where no setting names another one.
 LOCAL = Path("/etc/nanny-ops/trusted-keys")
@@ -75,8 +75,8 @@ def read_local(named: str, default: Path = LOCAL) -> list[TrustedKey] | None:
     except (OSError, ValueError) as error:
         raise SettingsError(f"The file of trusted keys {path} cannot be read: {error}") from error
     lines = [(number, words) for number, line in enumerate(text.splitlines(), 1) if (words := _words(line))]
-    if len(lines) > MOST_KEYS:
-        raise SettingsError(f"{path} holds more than {MOST_KEYS} keys.")
+    if len(lines) > MAX_KEYS:
+        raise SettingsError(f"{path} holds more than {MAX_KEYS} keys.")
     return list({key.key_id: key for key in (_key(path, number, words) for number, words in lines)}.values())
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from nanny_ops.errors import MachineError, ProgramMissing, ProgramTimeout
 from nanny_ops.machine.atomic_file import sync_folder
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 
 VERSIONS, CURRENT = "versions", "current"
 #: The file that an update writes last into a new version; it identifies the archive.
@@ -22,7 +22,7 @@ NOTE = "release.json"
 #: Timeout in seconds for querying which package owns a file.
 DEADLINE = 20.0
 NO_VERSIONS = "This agent was not installed from a wheelhouse, so no second version can be installed."
-Run = Callable[..., Done]
+Run = Callable[..., ProcessResult]
 
 
 @dataclass(frozen=True)
@@ -58,10 +58,10 @@ class Versions:
 
     def installed(self) -> dict[str, str]:
         """Map the SHA-256 of each release installed by an update to its version."""
-        found = {}
+        versions = {}
         for note in sorted((self.prefix / VERSIONS).glob(f"*/{NOTE}")):
-            found[str(read_json(note).get("sha256", ""))] = note.parent.name
-        return found
+            versions[str(read_json(note).get("sha256", ""))] = note.parent.name
+        return versions
 
     def prune(self, keep: set[str]) -> None:
         """Remove every version but these."""
@@ -70,7 +70,7 @@ class Versions:
                 shutil.rmtree(path, ignore_errors=True)
 
 
-def found(python_prefix: str = sys.prefix) -> Versions | None:
+def find(python_prefix: str = sys.prefix) -> Versions | None:
     """Return the versions that this process was started from; None if it was installed another way."""
     home = Path(python_prefix).resolve()
     prefix = home.parent.parent
@@ -84,21 +84,21 @@ def running(python_prefix: str = sys.prefix) -> str:
 
 def replaced(python_prefix: str = sys.prefix) -> bool:
     """Return whether another version than this process's own starts next."""
-    versions = found(python_prefix)
+    versions = find(python_prefix)
     try:
         return versions is not None and versions.current != running(python_prefix)
     except MachineError:  # the link is gone, as while everything is removed
         return False
 
 
-def owner(python_prefix: str = sys.prefix, run: Run = run) -> str:
+def update_blocker(python_prefix: str = sys.prefix, run: Run = run) -> str:
     """Return why the agent may not update itself, with the command to use instead; empty if it may."""
     file = Path(python_prefix).resolve() / "pyvenv.cfg"
     if _owns(run, ["dpkg", "-S", str(file)]):
         return "The package nanny-agent owns this installation: apt install --only-upgrade nanny-agent"
     if _owns(run, ["rpm", "-qf", str(file)]):
         return "The package nanny-agent owns this installation: dnf upgrade nanny-agent"
-    return "" if found(python_prefix) is not None else NO_VERSIONS
+    return "" if find(python_prefix) is not None else NO_VERSIONS
 
 
 def read_json(path: Path) -> dict[str, Any]:

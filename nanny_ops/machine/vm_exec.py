@@ -24,7 +24,9 @@ class VmExec:
 
     def run(self, argv: Sequence[str], *, seconds: float = COMMAND_TIMEOUT) -> Ended:
         """Run a program to its end. Raises as :func:`nanny_ops.machine.proxmox.guest_agent.run`."""
-        return self._there(lambda guest: guest_agent.run(self.api, guest, argv, seconds=seconds, pace=self.pace))
+        return self._on_current_node(
+            lambda guest: guest_agent.run(self.api, guest, argv, seconds=seconds, pace=self.pace)
+        )
 
     def sh(self, text: str, *arguments: str, seconds: float = COMMAND_TIMEOUT) -> Ended:
         """Run a POSIX sh script with its arguments. Raises as :meth:`run`."""
@@ -32,11 +34,11 @@ class VmExec:
 
     def write(self, path: str, content: bytes) -> None:
         """Write a file and verify it there. Raises as :func:`nanny_ops.machine.proxmox.guest_agent.write_file`."""
-        self._there(lambda guest: guest_agent.write_file(self.api, guest, path, content, pace=self.pace))
+        self._on_current_node(lambda guest: guest_agent.write_file(self.api, guest, path, content, pace=self.pace))
 
     def await_ready(self, seconds: float) -> None:
         """Wait until its guest agent answers. Raises as :func:`nanny_ops.machine.proxmox.guest_agent.await_ready`."""
-        self._there(lambda guest: guest_agent.await_ready(self.api, guest, seconds, pace=self.pace))
+        self._on_current_node(lambda guest: guest_agent.await_ready(self.api, guest, seconds, pace=self.pace))
 
     def guest(self) -> Guest:
         """Return the VM and its node. Raises ProxmoxGone if it is not found."""
@@ -44,7 +46,7 @@ class VmExec:
             self._guest = self._find()
         return self._guest
 
-    def _there(self, act: Callable[[Guest], T]) -> T:
+    def _on_current_node(self, act: Callable[[Guest], T]) -> T:
         try:
             return act(self.guest())
         except ProxmoxGone:

@@ -8,5 +8,5 @@ def refusal(value: str, choices: Iterable[str]) -> str:
     """Return a message that lists the choices and suggests a similar one."""
     known = [choice for choice in choices if choice]
     guess = difflib.get_close_matches(value.strip().lower(), known, n=1)
-    meant = f" Did you mean '{guess[0]}'?" if guess else ""
-    return f"'{value}' is not one of {', '.join(known)}.{meant}"
+    hint = f" Did you mean '{guess[0]}'?" if guess else ""
+    return f"'{value}' is not one of {', '.join(known)}.{hint}"

@@ -9,7 +9,7 @@ from annotated_types import Ge, Le, MaxLen
 from nanny_ops.protocol.order import OrderResult
 
 #: Limits of one order: guests, concurrent migrations and seconds.
-MOST_GUESTS, MOST_PARALLEL, LONGEST_TIMEOUT = 2000, 16, 86_400
+MAX_GUESTS, MAX_PARALLEL, MAX_TIMEOUT = 2000, 16, 86_400
 #: Characters of a gate's reason.
 REASON_CAP = 1000
 NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,62}")
@@ -120,7 +120,7 @@ class ClusterReading:
     votes: Votes | None
     gates: Annotated[list[Gate], MaxLen(16)]
     peers: Annotated[list[DrainPeer], MaxLen(256)]
-    guests: Annotated[list[DrainGuest], MaxLen(2 * MOST_GUESTS)]
+    guests: Annotated[list[DrainGuest], MaxLen(2 * MAX_GUESTS)]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -133,15 +133,15 @@ class DrainResult(OrderResult):
 def gate(name: GateName, problems: list[str], state: GateState = "waiting") -> Gate:
     """Return a gate that is ok without problems, and otherwise has this state."""
     reason = " ".join(problems)
-    shown = reason if len(reason) <= REASON_CAP else f"{reason[: REASON_CAP - 3]}..."
-    return Gate(name=name, state=state if problems else "ok", reason=shown)
+    truncated = reason if len(reason) <= REASON_CAP else f"{reason[: REASON_CAP - 3]}..."
+    return Gate(name=name, state=state if problems else "ok", reason=truncated)
 
 
 def spec_problem(spec: DrainSpec) -> str:
     """Return why a spec is malformed; "" if it is not."""
-    if not 1 <= spec.parallel <= MOST_PARALLEL or not 1 <= spec.timeout_seconds <= LONGEST_TIMEOUT:
+    if not 1 <= spec.parallel <= MAX_PARALLEL or not 1 <= spec.timeout_seconds <= MAX_TIMEOUT:
         return "The concurrency or the time limit is out of bounds."
-    if max(len(spec.guests), len(spec.moves)) > MOST_GUESTS or not 1 <= len(spec.maintenance_id) <= 64:
+    if max(len(spec.guests), len(spec.moves)) > MAX_GUESTS or not 1 <= len(spec.maintenance_id) <= 64:
         return "The order has too many guests or names no maintenance."
     if any(move.vmid not in spec.guests or not NODE_NAME.fullmatch(move.target) for move in spec.moves):
         return "A migration names an invalid guest or node."

@@ -6,7 +6,7 @@ from typing import Any, Literal
 from nanny_ops.protocol.upkeep import UpkeepState
 
 #: Default and maximum number of rows in a response.
-USUAL, MOST = 1000, 2000
+DEFAULT_LIMIT, MAX_LIMIT = 1000, 2000
 HostKind = Literal["host", "lxc", "qemu"]
 
 

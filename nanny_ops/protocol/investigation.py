@@ -10,9 +10,9 @@ from nanny_ops.protocol.operation import Claim
 
 Priority = Literal["low", "medium", "high"]
 #: Characters of a question, at least and at most.
-SHORTEST_ISSUE, LONGEST_ISSUE = 10, 2000
+MIN_ISSUE, MAX_ISSUE = 10, 2000
 #: Seconds from the start of an investigation to its answer: by default, and at most.
-DEFAULT_TIMEOUT, LONGEST_TIMEOUT = 300, 3600
+DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
 #: The status ``running`` of other orders.
 IN_PROGRESS = "in_progress"
 EFFECTS = {
@@ -28,11 +28,11 @@ class InvestigationRequest:
     """Request an investigation of a host, or with ``vmid`` of one of its guests."""
 
     agent_id: Annotated[str, MinLen(1), MaxLen(64)]
-    issue: Annotated[str, MinLen(SHORTEST_ISSUE), MaxLen(LONGEST_ISSUE)]
+    issue: Annotated[str, MinLen(MIN_ISSUE), MaxLen(MAX_ISSUE)]
     priority: Priority = "medium"
     vmid: Annotated[str, MaxLen(64)] | int = ""
     #: Seconds after which it ends with a partial result; 0 uses the control plane's setting.
-    timeout_seconds: Annotated[int, Ge(0), Le(LONGEST_TIMEOUT)] = 0
+    timeout_seconds: Annotated[int, Ge(0), Le(MAX_TIMEOUT)] = 0
     #: When it expires if its agent has not started it.
     expires_at: Annotated[str, MaxLen(64)] = ""
 

@@ -18,8 +18,8 @@ NodeStep = Literal["plan", "scan", "check", "evacuate", "confirm", "patch", "reb
 #: ``stay``: it goes down with the node's reboot. ``blocked``: it can neither move nor stay.
 Method = Literal["live", "restart", "ha", "stay", "blocked"]
 FINAL_STATES = frozenset({"completed", "aborted", "failed"})
-MOST_NODES = 128
-RebootTimeout = Annotated[int, Ge(reboot.SHORTEST_TIMEOUT), Le(reboot.LONGEST_TIMEOUT)]
+MAX_NODES = 128
+RebootTimeout = Annotated[int, Ge(reboot.MIN_TIMEOUT), Le(reboot.MAX_TIMEOUT)]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,7 +27,7 @@ class MaintenanceOptions:
     """How nodes are drained; by default no guest is interrupted and no disk is copied."""
 
     #: Concurrent migrations; containers move one at a time.
-    parallel: Annotated[int, Ge(1), Le(drain.MOST_PARALLEL)] = 2
+    parallel: Annotated[int, Ge(1), Le(drain.MAX_PARALLEL)] = 2
     #: Allow containers to be shut down, moved and started.
     restart_containers: bool = False
     #: Allow disks on local storage to be copied to another node and back.
@@ -39,7 +39,7 @@ class MaintenanceOptions:
     #: How long a gate or an agent is waited for before the maintenance halts.
     wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
     #: Time limit for moving the guests of one node, each way.
-    migration_timeout_seconds: Annotated[int, Ge(30), Le(drain.LONGEST_TIMEOUT)] = 7200
+    migration_timeout_seconds: Annotated[int, Ge(30), Le(drain.MAX_TIMEOUT)] = 7200
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +47,7 @@ class MaintenanceRequest(MaintenanceOptions):
     """A request for a maintenance; with the policy's mode ``dry-run`` it only makes the plan."""
 
     #: Names of nodes or IDs of their agents, in order.
-    nodes: Annotated[list[Annotated[str, MinLen(1), MaxLen(255)]], MinLen(1), MaxLen(MOST_NODES)]
+    nodes: Annotated[list[Annotated[str, MinLen(1), MaxLen(255)]], MinLen(1), MaxLen(MAX_NODES)]
     policy: PatchTerms
     reboot: RebootRule = "if-required"
     reboot_timeout_seconds: RebootTimeout = 900

@@ -243,10 +243,10 @@ def parse_vmid(text: str | int | None) -> int | None:
     """
     if text is None or text == "":
         return None
-    found = _VMID.fullmatch(str(text).strip())
-    if found is None:
+    match = _VMID.fullmatch(str(text).strip())
+    if match is None:
         raise ValidationFailed(f"'{text}' is not a guest; write lxc-100, lxc/100 or 100.", field="vmid")
-    return int(found.group(1))
+    return int(match.group(1))
 
 
 def guest_kind(text: str) -> Literal["lxc", "qemu", ""]:

@@ -10,7 +10,7 @@ from nanny_ops.protocol.operation import Claim
 #: Characters of an agent's reason, and of the output that its result carries.
 REASON_CAP, OUTPUT_CAP = 4096, 65536
 #: Seconds that a script may take: by default, and at most.
-DEFAULT_TIMEOUT, LONGEST_TIMEOUT = 600, 24 * 3600
+DEFAULT_TIMEOUT, MAX_TIMEOUT = 600, 24 * 3600
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,7 +21,7 @@ class OrderRequest:
     script_id: Annotated[str, MinLen(1), MaxLen(128)]
     vmid: Annotated[str, MaxLen(64)] | int = ""
     args: Annotated[list[Annotated[str, MaxLen(4096)]], MaxLen(64)] = field(default_factory=list)
-    timeout_seconds: Annotated[int, Ge(1), Le(LONGEST_TIMEOUT)] = DEFAULT_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: When an order expires that its agent has not started.
     expires_at: Annotated[str, MaxLen(64)] = ""
 

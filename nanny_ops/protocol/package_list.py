@@ -9,10 +9,10 @@ from nanny_ops.protocol.patch import PackageChange
 #: Older scripts print this line and then an object instead of a list.
 OLD_MARKER = "=== JSON Output (for UI parsing) ==="
 #: Maximum number of packages that the control plane accepts.
-MOST_PACKAGES = 50_000
+MAX_PACKAGES = 50_000
 #: Control characters, which drive terminals, and halves of surrogate pairs.
-_UNFIT = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-_LONGEST = {"name": 255, "version": 255, "old_version": 255, "action": 64, "repository": 255}
+_UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_MAX_LENGTHS = {"name": 255, "version": 255, "old_version": 255, "action": 64, "repository": 255}
 
 
 def parse(stdout: bytes) -> list[PackageChange]:
@@ -23,29 +23,29 @@ def parse(stdout: bytes) -> list[PackageChange]:
     text = stdout.decode("utf-8", "replace")
     _, marker, rest = text.rpartition(OLD_MARKER)
     entries = _old_entries(rest) if marker else _last_list(text)
-    if len(entries) > MOST_PACKAGES:
-        raise ValueError(f"The script names {len(entries)} packages; the maximum is {MOST_PACKAGES}.")
+    if len(entries) > MAX_PACKAGES:
+        raise ValueError(f"The script names {len(entries)} packages; the maximum is {MAX_PACKAGES}.")
     return [_package(entry) for entry in entries]
 
 
 def plain(text: str) -> str:
     """Replace characters that could control a terminal or that a database rejects."""
-    return _UNFIT.sub("\N{REPLACEMENT CHARACTER}", text)
+    return _UNPRINTABLE.sub("\N{REPLACEMENT CHARACTER}", text)
 
 
 def _last_list(text: str) -> list[Any]:
     for line in reversed(text.split("\n")):
         stripped = line.strip()
         if stripped.startswith("[") and stripped.endswith("]"):
-            found = _loads(stripped)
-            if isinstance(found, list):
-                return found
+            parsed = _loads(stripped)
+            if isinstance(parsed, list):
+                return parsed
     raise ValueError("The script's output has no line with a JSON list of packages.")
 
 
 def _old_entries(rest: str) -> list[Any]:
-    found = _loads(rest.strip())
-    packages = found.get("packages") if isinstance(found, dict) else None
+    parsed = _loads(rest.strip())
+    packages = parsed.get("packages") if isinstance(parsed, dict) else None
     if not isinstance(packages, list):
         raise ValueError(f"No JSON object with 'packages' follows '{OLD_MARKER}'.")  # noqa: TRY004  the text is wrong, no caller's type
     return [_modern(entry) for entry in packages]
@@ -72,7 +72,7 @@ def _loads(text: str) -> Any:
 def _package(entry: Any) -> PackageChange:
     if not isinstance(entry, dict):
         raise ValueError("The script's list has an entry that is not a package.")  # noqa: TRY004  as above
-    values = {key: _field(entry, key) for key in _LONGEST}
+    values = {key: _field(entry, key) for key in _MAX_LENGTHS}
     if not values["name"]:
         raise ValueError("The script's list has a package without a name.")
     security = entry.get("security")
@@ -96,8 +96,8 @@ def _field(entry: dict[str, Any], key: str) -> str:
     value = entry.get(key)
     if value is None:
         return ""
-    if not isinstance(value, str) or len(value) > _LONGEST[key]:
-        raise ValueError(f"A package's '{key}' is not a text of at most {_LONGEST[key]} characters.")
+    if not isinstance(value, str) or len(value) > _MAX_LENGTHS[key]:
+        raise ValueError(f"A package's '{key}' is not a text of at most {_MAX_LENGTHS[key]} characters.")
     if plain(value) != value:
         raise ValueError(f"A package's '{key}' contains control characters or invalid Unicode.")
     return value

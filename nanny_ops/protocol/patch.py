@@ -16,7 +16,7 @@ PackageNames = Annotated[list[PackageName], MaxLen(1000)]
 
 #: Default and maximum time limit of a script in seconds.
 DEFAULT_TIMEOUT = 3600
-LONGEST_TIMEOUT = 86_400
+MAX_TIMEOUT = 86_400
 #: Default time in seconds after which an order that was not started expires.
 DEFAULT_EXPIRY = 86_400
 #: Maximum size of each output stream in bytes; the rest is cut off and marked.
@@ -35,7 +35,7 @@ class PatchTerms(PatchOptions):
     exclude: PackageNames = field(default_factory=list)
     only: PackageNames = field(default_factory=list)
     security_only: bool = False
-    timeout_seconds: Annotated[int, Ge(1), Le(LONGEST_TIMEOUT)] = DEFAULT_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: UTC in ISO 8601; empty means one day from now.
     expires_at: Annotated[str, MaxLen(64)] = ""
 

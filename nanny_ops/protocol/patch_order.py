@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
-from nanny_ops.protocol.probe import MOST_PROBES, Probe
+from nanny_ops.protocol.probe import MAX_PROBES, Probe
 
 Conffiles = Literal["keep", "hold-back"]
 Protect = Literal["none", "prefer-snapshot", "require-snapshot", "require-backup"]
@@ -23,11 +23,11 @@ Arguments = Annotated[list[Argument], MaxLen(64)]
 #: Default time in seconds that a script waits for the package manager's lock.
 DEFAULT_LOCK_TIMEOUT = 300
 #: Default time limit of a hook and maximum time limit of a step, in seconds.
-HOOK_TIMEOUT, LONGEST_STEP = 300, 86_400
+HOOK_TIMEOUT, MAX_STEP = 300, 86_400
 #: Default number of snapshots that are kept after a successful order, and default hours until they are removed.
 SNAPSHOT_KEEP, SNAPSHOT_HOURS = 1, 72
 #: Maximum number of hooks and of holds in an order.
-MOST_HOOKS, MOST_HOLDS = 16, 1000
+MAX_HOOKS, MAX_HOLDS = 16, 1000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,7 +43,7 @@ class Hook:
     #: Filled in by the control plane.
     script_url: Annotated[str, MaxLen(255)] = ""
     args: Arguments = field(default_factory=list)
-    timeout_seconds: Annotated[int, Ge(1), Le(LONGEST_STEP)] = HOOK_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(1), Le(MAX_STEP)] = HOOK_TIMEOUT
     on_failure: OnFailure = "must-succeed"
 
 
@@ -66,7 +66,7 @@ class PatchOptions:
     autoremove: bool = False
     conffiles: Conffiles = "keep"
     repair: bool = False
-    lock_timeout_seconds: Annotated[int, Ge(0), Le(LONGEST_STEP)] = DEFAULT_LOCK_TIMEOUT
+    lock_timeout_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = DEFAULT_LOCK_TIMEOUT
     protect: Protect = "none"
     #: Maximum age of the newest backup for ``require-backup``; if it is older, one is created. 0 always creates one.
     backup_max_age_hours: Annotated[int, Ge(0), Le(8760)] = 24
@@ -79,9 +79,9 @@ class PatchOptions:
     snapshot_max_age_hours: Annotated[int, Ge(0), Le(8760)] | None = None
     start_stopped: bool = False
     #: Seconds to wait between the script and the probes.
-    bake_seconds: Annotated[int, Ge(0), Le(LONGEST_STEP)] = 0
-    hooks: Annotated[list[Hook], MaxLen(MOST_HOOKS)] = field(default_factory=list)
-    probes: Annotated[list[Probe], MaxLen(MOST_PROBES)] = field(default_factory=list)
+    bake_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = 0
+    hooks: Annotated[list[Hook], MaxLen(MAX_HOOKS)] = field(default_factory=list)
+    probes: Annotated[list[Probe], MaxLen(MAX_PROBES)] = field(default_factory=list)
 
 
 #: The names of all options, to copy them between records.

@@ -13,7 +13,7 @@ Sentence = Annotated[str, MaxLen(4096)]
 Milliseconds = Annotated[int, Ge(0), Le(2**53)]
 
 #: Maximum number of entries in the lists of a report.
-MOST_LEFT, MOST_PATHS, MOST_STEPS = 10_000, 1_000, 256
+MAX_LEFT, MAX_PATHS, MAX_STEPS = 10_000, 1_000, 256
 
 #: State of a target after the job; ``unknown`` if it could not be read.
 LeftIn = Literal["", "running", "stopped", "frozen", "gone", "unknown"]
@@ -122,21 +122,21 @@ class System:
 class PatchReport:
     """The details of a patch job; unknown fields are empty or null."""
 
-    left: Annotated[list[RemainingPackage], MaxLen(MOST_LEFT)] = field(default_factory=list)
+    left: Annotated[list[RemainingPackage], MaxLen(MAX_LEFT)] = field(default_factory=list)
     #: New configuration files saved beside changed ones: ``*.dpkg-dist``, ``*.rpmnew``, ``*.apk-new``, ``*.pacnew``.
-    conffiles: Annotated[list[Path], MaxLen(MOST_PATHS)] = field(default_factory=list)
+    conffiles: Annotated[list[Path], MaxLen(MAX_PATHS)] = field(default_factory=list)
     lock: LockHolder | None = None
     interrupted: Interrupted | None = None
-    not_refreshed: Annotated[list[Path], MaxLen(MOST_PATHS)] = field(default_factory=list)
+    not_refreshed: Annotated[list[Path], MaxLen(MAX_PATHS)] = field(default_factory=list)
     reboot_required: bool | None = None
-    reboot_why: Annotated[list[Name], MaxLen(MOST_PATHS)] = field(default_factory=list)
-    services: Annotated[list[Name], MaxLen(MOST_PATHS)] = field(default_factory=list)
+    reboot_why: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    services: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     kernel_running: Name = ""
     kernel_newest: Name = ""
     system: System | None = None
-    steps: Annotated[list[Step], MaxLen(MOST_STEPS)] = field(default_factory=list)
-    probes: Annotated[list[ProbeResult], MaxLen(MOST_STEPS)] = field(default_factory=list)
-    hooks: Annotated[list[HookResult], MaxLen(MOST_STEPS)] = field(default_factory=list)
+    steps: Annotated[list[Step], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    probes: Annotated[list[ProbeResult], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    hooks: Annotated[list[HookResult], MaxLen(MAX_STEPS)] = field(default_factory=list)
     protection: Protection | None = None
     #: Whether the target was rolled back; null if that was not necessary.
     rolled_back: bool | None = None
@@ -144,11 +144,11 @@ class PatchReport:
     found: LeftIn = ""
     left_in: LeftIn = ""
     #: Snapshots with a nanny-ops name but without a record; they are never removed.
-    strays: Annotated[list[Name], MaxLen(MOST_PATHS)] = field(default_factory=list)
+    strays: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: nanny-ops snapshots that this job removed, its own and old ones.
-    removed: Annotated[list[Name], MaxLen(MOST_PATHS)] = field(default_factory=list)
+    removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: Further notes, such as warnings of the script.
-    notes: Annotated[list[Sentence], MaxLen(MOST_STEPS)] = field(default_factory=list)
+    notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
 
 #: Types of the entries in a report's lists, and of its other fields.

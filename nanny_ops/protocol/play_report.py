@@ -11,9 +11,9 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 #: Maximum number of hosts and tasks in a report, and of characters in a message and a diff.
-MOST_HOSTS, MOST_TASKS, MESSAGE, DIFF = 5000, 2000, 1024, 8192
+MAX_HOSTS, MAX_TASKS, MESSAGE, DIFF = 5000, 2000, 1024, 8192
 #: Maximum number of characters in all messages and diffs of a report; the callback plugin sends far fewer.
-MOST_LETTERS = 2_000_000
+MAX_CHARACTERS = 2_000_000
 TaskState = Literal["changed", "failed", "ignored", "unreachable"]
 Name = Annotated[str, MaxLen(255)]
 Count = Annotated[int, Ge(0), Le(2**31)]
@@ -66,8 +66,8 @@ class PlayReportRequest:
     check: bool
     started_at: Annotated[str, MaxLen(64)]
     ended_at: Annotated[str, MaxLen(64)]
-    hosts: Annotated[dict[Annotated[str, MinLen(1), MaxLen(255)], PlayHost], MaxLen(MOST_HOSTS)]
-    tasks: Annotated[list[PlayTask], MaxLen(MOST_TASKS)] = field(default_factory=list)
+    hosts: Annotated[dict[Annotated[str, MinLen(1), MaxLen(255)], PlayHost], MaxLen(MAX_HOSTS)]
+    tasks: Annotated[list[PlayTask], MaxLen(MAX_TASKS)] = field(default_factory=list)
     left_out: Count = 0
     ansible_version: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""

@@ -10,9 +10,9 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.playbook import Origin
 
 #: Maximum time limit of a run in seconds.
-LONGEST = 86_400
+MAX_TIMEOUT = 86_400
 #: Kinds of events during a run.
-HappeningKind = Literal["play", "task", "host", "no_hosts", "stats"]
+PlaybookEventKind = Literal["play", "task", "host", "no_hosts", "stats"]
 HostState = Literal["", "ok", "changed", "failed", "ignored", "unreachable", "skipped"]
 
 
@@ -72,7 +72,7 @@ class PlaybookRunRequest:
     no_check_first: bool = False
     reason: Annotated[str, MaxLen(1024)] = ""
     #: 0 means the time limit of the playbook or the settings.
-    timeout_seconds: Annotated[int, Ge(0), Le(LONGEST)] = 0
+    timeout_seconds: Annotated[int, Ge(0), Le(MAX_TIMEOUT)] = 0
     team_id: Annotated[str, MaxLen(64)] = ""
 
 
@@ -138,7 +138,7 @@ class PlaybookEvent:
     ``seconds`` is the time that the host took. Failed items of a loop are listed in ``message``.
     """
 
-    kind: HappeningKind
+    kind: PlaybookEventKind
     at: str
     play: str = ""
     task: str = ""

@@ -6,8 +6,8 @@ from typing import Annotated
 from annotated_types import Ge, Le, MaxLen
 
 #: Maximum number of entries in a list of a policy.
-MOST_WORDS = 4096
-Words = Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MOST_WORDS)]
+MAX_WORDS = 4096
+Words = Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_WORDS)]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,7 +9,7 @@ ProbeKind = Literal["unit", "tcp", "http", "command", "load", "services"]
 #: Probes that a dry run may make: they change nothing and need no earlier result.
 STATELESS = frozenset({"unit", "tcp", "http", "load"})
 #: Maximum time limit of a probe in seconds, and maximum number of probes of a target.
-LONGEST_LOOK, MOST_PROBES = 600, 64
+MAX_PROBE_TIMEOUT, MAX_PROBES = 600, 64
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,4 +33,4 @@ class Probe:
     body: Annotated[str, MaxLen(1024)] = ""
     argv: Annotated[list[Annotated[str, MaxLen(4096)]], MaxLen(64)] = field(default_factory=list)
     most: Annotated[float, Ge(0), Le(10_000)] = 0.0
-    timeout_seconds: Annotated[int, Ge(1), Le(LONGEST_LOOK)] = 10
+    timeout_seconds: Annotated[int, Ge(1), Le(MAX_PROBE_TIMEOUT)] = 10

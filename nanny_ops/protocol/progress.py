@@ -8,11 +8,11 @@ from typing import Any
 _APT_ALL = re.compile(r"(\d+) upgraded, (\d+) newly installed")
 _APT_ONE = re.compile(r"Setting up \S+ \(")
 #: How zypper, pacman, apk and dnf 5 count at the beginning of a line, and yum and dnf at its end.
-_AHEAD = re.compile(r"\s*[\[(]\s*(\d+)/(\d+)[\])]\s")
-_BEHIND = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Downgrading)\s*:.*\s(\d+)/(\d+)\s*$")
+_COUNT_PREFIX = re.compile(r"\s*[\[(]\s*(\d+)/(\d+)[\])]\s")
+_COUNT_SUFFIX = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Downgrading)\s*:.*\s(\d+)/(\d+)\s*$")
 SCRIPT, RUNNING = "script", "running"
 #: Characters of a line that are searched for a package count.
-LONGEST = 4096
+MAX_LINE = 4096
 #: Prefixes of the machine-readable lines that scripts print: notes, and the package list.
 FOR_PROGRAMS = ("nanny-note {", '[{"name":', "[]")
 
@@ -39,11 +39,11 @@ class Meter:
 
     def read(self, line: str) -> None:
         """Update the package counts from a line of output."""
-        line = line[:LONGEST]
-        if found := _APT_ALL.match(line):
-            self.all_packages, self.packages = int(found[1]) + int(found[2]), 0
-        elif found := _AHEAD.match(line) or _BEHIND.match(line):
-            self.packages, self.all_packages = int(found[1]), int(found[2])
+        line = line[:MAX_LINE]
+        if match := _APT_ALL.match(line):
+            self.all_packages, self.packages = int(match[1]) + int(match[2]), 0
+        elif match := _COUNT_PREFIX.match(line) or _COUNT_SUFFIX.match(line):
+            self.packages, self.all_packages = int(match[1]), int(match[2])
         elif _APT_ONE.match(line):
             self.packages = min(self.packages + 1, self.all_packages or self.packages + 1)
 

@@ -8,9 +8,9 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 from nanny_ops.protocol.operation import Claim
 
 #: Default, minimum and maximum time limit of an order in seconds. A removal may have to merge gigabytes.
-DEFAULT_TIMEOUT, SHORTEST_TIMEOUT, LONGEST_TIMEOUT = 3600, 60, 24 * 3600
+DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 3600, 60, 24 * 3600
 #: Maximum number of snapshots in an order, and of characters in a reason.
-MOST_SNAPSHOTS, REASON_CAP = 64, 2000
+MAX_SNAPSHOTS, REASON_CAP = 64, 2000
 
 SnapshotName = Annotated[str, MinLen(2), MaxLen(40)]
 #: ``removed``; ``gone``: it did not exist any more; ``refused``: by its description nanny-ops did not create it;
@@ -77,7 +77,7 @@ class PruneResult:
 
     outcome: Annotated[str, MinLen(1), MaxLen(32)]
     reason: Annotated[str, MaxLen(REASON_CAP)] = ""
-    removals: Annotated[list[Removal], MaxLen(MOST_SNAPSHOTS)] = field(default_factory=list)
+    removals: Annotated[list[Removal], MaxLen(MAX_SNAPSHOTS)] = field(default_factory=list)
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
 

@@ -8,7 +8,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 from nanny_ops.protocol.operation import Claim
 
 #: Seconds from the acknowledgement until the target must have restarted: default, minimum and maximum.
-DEFAULT_TIMEOUT, SHORTEST_TIMEOUT, LONGEST_TIMEOUT = 300, 30, 3600
+DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 300, 30, 3600
 #: Maximum length of an agent's reason that is stored, and that is accepted.
 REASON_CAP, REASON_SENT = 2000, 65536
 #: Maximum length of a boot marker: a boot ID, with the start time for guests.
@@ -23,7 +23,7 @@ class RebootRequest:
     lxc_id: Annotated[str, MaxLen(64)] = ""
     vmid: Annotated[str, MaxLen(64)] | int = ""
     reason: Annotated[str, MaxLen(1024)] = ""
-    timeout_seconds: Annotated[int, Ge(SHORTEST_TIMEOUT), Le(LONGEST_TIMEOUT)] = DEFAULT_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     expires_at: Annotated[str, MaxLen(64)] = ""
     #: Whether a container that does not shut down in time may be killed. VMs are never killed.
     force: bool = False

@@ -26,7 +26,7 @@ SIGNS = (
     (b"", True, re.compile(rb"(" + _NAMED + _BEHIND + rb""")([^\s"',;&]{1,512})""")),
 )
 #: Bytes of an unfinished line that are searched together with the next chunk.
-LONGEST_LINE = 4096
+MAX_LINE = 4096
 
 
 def masked(text: bytes) -> bytes:
@@ -36,7 +36,7 @@ def masked(text: bytes) -> bytes:
         searched = lower if in_lower else text
         if mark not in searched:
             continue
-        if places := [found.span(2) for found in sign.finditer(searched)]:
+        if places := [match.span(2) for match in sign.finditer(searched)]:
             text = _hide(text, places)
             lower = text.lower()
     return text
@@ -51,7 +51,7 @@ def _hide(text: bytes, places: Iterable[tuple[int, int]]) -> bytes:
 
 def masked_end(text: bytes, size: int) -> bytes:
     """Return the last ``size`` bytes, masked with the preceding text as context."""
-    return masked(text[-size - LONGEST_LINE :])[-size:]
+    return masked(text[-size - MAX_LINE :])[-size:]
 
 
 class Redactor:
@@ -64,9 +64,9 @@ class Redactor:
     def feed(self, piece: bytes) -> bytes:
         """Add a piece and return the text that is complete."""
         text = self._held + piece
-        cut = text.rfind(b"\n") + 1 or max(0, len(text) - LONGEST_LINE)
-        if len(text) - cut > LONGEST_LINE:
-            cut = len(text) - LONGEST_LINE
+        cut = text.rfind(b"\n") + 1 or max(0, len(text) - MAX_LINE)
+        if len(text) - cut > MAX_LINE:
+            cut = len(text) - MAX_LINE
         self._held = text[cut:]
         return masked(text[:cut])
 

@@ -14,7 +14,7 @@ from nanny_ops.errors import ValidationFailed
 NAME = "nanny-agent"
 MANIFEST, REQUIREMENTS, WHEELS = "manifest.json", "requirements.txt", "wheels"
 #: Maximum sizes in bytes of an archive, its manifest and its unpacked content; maximum number of entries.
-ARCHIVE_CAP, MANIFEST_CAP, CONTENT_CAP, MOST_ENTRIES = 128 * 2**20, 2**20, 512 * 2**20, 2000
+ARCHIVE_CAP, MANIFEST_CAP, CONTENT_CAP, MAX_ENTRIES = 128 * 2**20, 2**20, 512 * 2**20, 2000
 _VERSION = re.compile(r"[0-9A-Za-z][0-9A-Za-z.!+_-]{0,63}")
 
 

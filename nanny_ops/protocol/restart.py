@@ -7,7 +7,7 @@ from typing import Annotated
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 #: Seconds that a restart may take: by default, and at most.
-DEFAULT_TIMEOUT, LONGEST_TIMEOUT = 300, 3600
+DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_@.:\\-]{0,199}")
 _OTHER_UNIT = re.compile(r".*\.(?:target|socket|mount|automount|swap|timer|path|slice|scope|device)")
 #: Services whose restart would stop the machine, its guests or this order, or open a root shell.
@@ -26,7 +26,7 @@ class RestartRequest:
     #: The name of the service, with or without ``.service``.
     unit: Annotated[str, MinLen(1), MaxLen(200)]
     vmid: Annotated[str, MaxLen(64)] | int = ""
-    timeout_seconds: Annotated[int, Ge(1), Le(LONGEST_TIMEOUT)] = DEFAULT_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: When it expires if its agent has not started it.
     expires_at: Annotated[str, MaxLen(64)] = ""
 

@@ -7,7 +7,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
-from nanny_ops.protocol.reboot import LONGEST_TIMEOUT, SHORTEST_TIMEOUT
+from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
 
 RebootRule = Literal["never", "if-required", "always"]
 RolloutState = Literal[
@@ -29,7 +29,7 @@ TargetStep = Literal["patch", "reboot", "probe"]
 RolloutAction = Literal["pause", "resume", "halt", "abort", "retry", "skip-ring"]
 FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 #: Maximum number of rings and of targets in a rollout.
-MOST_RINGS, MOST_TARGETS = 20, 10_000
+MAX_RINGS, MAX_TARGETS = 20, 10_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +47,7 @@ class Ring:
     #: Time to wait after the last target; the ring's targets must then still run and pass their probes.
     bake_seconds: Annotated[int, Ge(0), Le(30 * 86_400)] = 0
     #: The error budget, as a number and as a share of the ring; the larger one counts.
-    max_failures: Annotated[int, Ge(0), Le(MOST_TARGETS)] = 0
+    max_failures: Annotated[int, Ge(0), Le(MAX_TARGETS)] = 0
     max_failure_percent: Annotated[int, Ge(0), Le(100)] = 0
     #: Outcomes of a patch that count as success beside ``ok`` and ``nothing_to_do``.
     accept: Annotated[list[Word], MaxLen(16)] = field(default_factory=list)
@@ -63,7 +63,7 @@ class RolloutTerms:
     exclude: Select = field(default_factory=Select)
     #: Select all guests of the team; required if ``select`` is empty.
     all: bool = False
-    rings: Annotated[list[Ring], MaxLen(MOST_RINGS)] = field(default_factory=list)
+    rings: Annotated[list[Ring], MaxLen(MAX_RINGS)] = field(default_factory=list)
     #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
     service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
     #: Number of different users who must approve the plan, and hours until the request expires.
@@ -71,15 +71,15 @@ class RolloutTerms:
     approval_hours: Annotated[int, Ge(1), Le(720)] = 72
     #: How long a target may wait for its agent, its service or quorum before it counts as missed.
     wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
-    reboot_timeout_seconds: Annotated[int, Ge(SHORTEST_TIMEOUT), Le(LONGEST_TIMEOUT)] = 900
+    reboot_timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = 900
 
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
-        usual, found = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
+        usual, parts = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
         for name, value in asdict(self.policy).items():
             if value != usual[name]:
-                found.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
-        return found
+                parts.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
+        return parts
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -152,21 +152,21 @@ class RolloutPlan:
 
     def packages(self) -> dict[PlannedPackage, list[str]]:
         """Return each package change with the names of its targets, security updates first."""
-        found: dict[PlannedPackage, list[str]] = {}
+        targets: dict[PlannedPackage, list[str]] = {}
         for target in (target for ring in self.rings for target in ring.targets):
             for package in target.packages or ():
-                found.setdefault(package, []).append(target.name)
-        return dict(sorted(found.items(), key=lambda item: (not item[0].security, item[0].name)))
+                targets.setdefault(package, []).append(target.name)
+        return dict(sorted(targets.items(), key=lambda item: (not item[0].security, item[0].name)))
 
     def warnings(self) -> dict[str, list[str]]:
         """Return each gap in protection or knowledge, and each other warning, with the names of its targets."""
-        found: dict[str, list[str]] = {}
+        targets: dict[str, list[str]] = {}
         for target in (target for ring in self.rings for target in ring.targets):
             unknown = target.packages is None and self.request.policy.mode == "apply"
             unseen = "No dry run is known, so all pending updates are installed." if unknown else ""
             for text in filter(None, (target.protection_gap, target.warning, unseen)):
-                found.setdefault(text, []).append(target.name)
-        return found
+                targets.setdefault(text, []).append(target.name)
+        return targets
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,7 +7,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.rollout import RolloutTerms
-from nanny_ops.protocol.window import LONGEST, Description, Name, Occurrence, Time
+from nanny_ops.protocol.window import MAX_DURATION, Description, Name, Occurrence, Time
 
 #: ``blocked``: earlier work is halted or paused. ``failed``: nothing could be started. ``missed``: no control plane
 #: ran during the occurrence. ``offline``: the same, but agents opened it.
@@ -39,7 +39,7 @@ class SchedulePause:
 class ScheduleRunRequest:
     """Open a window of this length now; ``force`` also does so in a blackout."""
 
-    duration_seconds: Annotated[int, Ge(1), Le(LONGEST)] = 4 * 3600
+    duration_seconds: Annotated[int, Ge(1), Le(MAX_DURATION)] = 4 * 3600
     force: bool = False
 
 

@@ -19,7 +19,7 @@ ALGORITHM = "ed25519"
 #: Bytes of a public key and of a signature.
 KEY_SIZE, SIGNATURE_SIZE = 32, 64
 #: Maximum number of keys of a team, with retired ones; an agent stores as many.
-MOST_KEYS = 64
+MAX_KEYS = 64
 _SCRIPT, _KEY = "nanny-ops script v1", "nanny-ops signing key v1"
 _RELEASE = "nanny-ops agent release v1"
 _SCRIPT_ID, _SHA256 = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"), re.compile(r"[0-9a-f]{64}")
@@ -95,14 +95,14 @@ class SigningKeyEntry:
     endorsed_by: list[str]
 
 
-def decode(text: str, size: int, what: str) -> bytes:
-    """Decode canonical base64 of exactly ``size`` bytes. Raises ValidationFailed, which names ``what``."""
+def decode(text: str, size: int, subject: str) -> bytes:
+    """Decode canonical base64 of exactly ``size`` bytes. Raises ValidationFailed, which names ``subject``."""
     try:
         raw = base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):
         raw = b""
     if len(raw) != size or encode(raw) != text:
-        raise ValidationFailed(f"{what}: not {size} bytes in base64.", field=what)
+        raise ValidationFailed(f"{subject}: not {size} bytes in base64.", field=subject)
     return raw
 
 

@@ -22,8 +22,8 @@ def description(operation_id: str) -> str:
 
 def maker_of(text: str) -> str:
     """Return the ID of the operation that a description names, else an empty text."""
-    found = _MAKER.match(text.strip())
-    return found[1] if found else ""
+    match = _MAKER.match(text.strip())
+    return match[1] if match else ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -16,13 +16,13 @@ DAY = 86_400
 ENROLLMENT_LIFETIME = DAY
 LIFETIME = 90 * DAY
 #: Maximum lifetime of a token in seconds.
-LONGEST_LIFETIME = 366 * DAY
+MAX_LIFETIME = 366 * DAY
 
 Scope = Literal["read", "patch", "enrol", "admin"]
 Kind = Literal["enrollment", "agent", "operator"]
 Condition = Literal["usable", "used_up", "expired", "revoked"]
 Name = Annotated[str, MinLen(1), MaxLen(128)]
-Lifetime = Annotated[int, Ge(60), Le(LONGEST_LIFETIME)]
+Lifetime = Annotated[int, Ge(60), Le(MAX_LIFETIME)]
 Tags = Annotated[list[Annotated[str, MinLen(1), MaxLen(64)]], MaxLen(32)]
 
 

@@ -8,7 +8,7 @@ from typing import Any
 from nanny_ops.protocol import text_file
 
 #: Maximum number of digits.
-LONGEST_NUMBER = 12
+MAX_NUMBER = 12
 _PLACE = re.compile(r"at line (\d+)")
 #: Patterns of invalid lines and what to do about them; the first match is used.
 _ADVICE = (
@@ -33,20 +33,20 @@ def read(content: bytes, known: Collection[str]) -> dict[str, Any]:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise ValueError(f"{error}{_advice(text, str(error))}") from None
-    found: dict[str, Any] = {}
+    document: dict[str, Any] = {}
     for key, value in table.items():
         alike = key.lower().replace("-", "_")
         name = alike if alike in known else key
-        if name in found:
+        if name in document:
             raise ValueError(f"'{name}' is set twice, once as '{key}'; remove one of them")
-        found[name] = value
-    return found
+        document[name] = value
+    return document
 
 
 def unquoted(value: Any) -> Any:
     """Convert a quoted number or boolean; return other values unchanged."""
     word = value.strip().lower() if isinstance(value, str) else ""
-    if word.isascii() and word.isdecimal() and len(word) <= LONGEST_NUMBER:
+    if word.isascii() and word.isdecimal() and len(word) <= MAX_NUMBER:
         return int(word)
     return {"true": True, "false": False}.get(word, value)
 

@@ -8,7 +8,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 from nanny_ops.protocol.operation import Claim
 
 #: Default, minimum and maximum time limit in seconds, with the download, which may take hours on a slow line.
-DEFAULT_TIMEOUT, SHORTEST_TIMEOUT, LONGEST_TIMEOUT = 6 * 3600, 600, 24 * 3600
+DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 6 * 3600, 600, 24 * 3600
 #: Maximum length of a reason.
 REASON_CAP = 4096
 
@@ -20,7 +20,7 @@ class UpdateRequest:
     agent_id: Annotated[str, MinLen(1), MaxLen(64)]
     release_id: Annotated[str, MaxLen(128)] = ""
     force: bool = False
-    timeout_seconds: Annotated[int, Ge(SHORTEST_TIMEOUT), Le(LONGEST_TIMEOUT)] = DEFAULT_TIMEOUT
+    timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     expires_at: Annotated[str, MaxLen(64)] = ""
 
 

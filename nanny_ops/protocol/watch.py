@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from annotated_types import MaxLen
 
-from nanny_ops.protocol.patch_report import MOST_STEPS, Step
+from nanny_ops.protocol.patch_report import MAX_STEPS, Step
 
 #: Names of the events. ``record`` is an event of a playbook run, ``end`` the last event; ``closed`` is sent if a stream
 #: ends early.
@@ -19,7 +19,7 @@ STATUS, STEP, OUTPUT, RECORD, END, CLOSED = "status", "step", "output", "record"
 class JobSteps:
     """The steps of a running job so far; the current one has the outcome ``running``."""
 
-    steps: Annotated[list[Step], MaxLen(MOST_STEPS)]
+    steps: Annotated[list[Step], MaxLen(MAX_STEPS)]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,7 +9,7 @@ Name = Annotated[str, MinLen(1), MaxLen(64)]
 Description = Annotated[str, MaxLen(1024)]
 Time = Annotated[str, MaxLen(64)]
 #: Maximum duration of an occurrence in seconds, and maximum size of a calendar.
-LONGEST, LARGEST_CALENDAR = 31 * 86_400, 2 * 1024 * 1024
+MAX_DURATION, MAX_CALENDAR = 31 * 86_400, 2 * 1024 * 1024
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,7 +21,7 @@ class CalendarSource:
     """
 
     url: Annotated[str, MaxLen(2048)] = ""
-    content: Annotated[str, MaxLen(LARGEST_CALENDAR)] = ""
+    content: Annotated[str, MaxLen(MAX_CALENDAR)] = ""
     #: Only events whose summary contains this text, in any case.
     summary: Annotated[str, MaxLen(255)] = ""
     #: SHA-256 of the URL or content as it was sent.

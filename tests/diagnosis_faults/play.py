@@ -16,7 +16,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.inspection import run_step
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.verbs import RunStep
 from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, Scope, StepResults
 
@@ -57,7 +57,7 @@ FAULTS = {name: Fault(**table) for name, table in tomllib.loads((HERE / "faults.
 Played = tuple[Diagnosis, list[StepResults]]
 
 
-def investigate(question: str, scope: Scope, path: str, run: Callable[..., Done] = run, rules=None) -> Played:
+def investigate(question: str, scope: Scope, path: str, run: Callable[..., ProcessResult] = run, rules=None) -> Played:
     """Run the engine's steps, without their traces."""
     history: list[StepResults] = []
     while isinstance(step := next_step(question, scope, history, rules or load_rules()), DiagnosticStep):
@@ -103,7 +103,7 @@ def _in_machine(fault: Fault, directory: Path, settle: Callable[[], None]) -> Pl
         machine.must(*fault.argv)
         settle()
 
-        def run_inside(argv: Sequence[str], timeout: float, **_options: object) -> Done:
+        def run_inside(argv: Sequence[str], timeout: float, **_options: object) -> ProcessResult:
             return machine.run([*fault.enter, *argv], timeout=timeout)
 
         return investigate(fault.question, fault.scope, "/usr/bin", run_inside)

@@ -10,7 +10,7 @@ from nanny_ops.lab import pacman_repository, rpm_repository
 from nanny_ops.lab.lxc import Container
 from nanny_ops.lab.sample_packages import SamplePackage
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -209,7 +209,7 @@ class Foreign:
         (root / "etc/apk/world").write_text("nanny-tls\nnanny-web\n")
         (root / "etc/nanny-lib.conf").write_text("from 1.0\n")
 
-    def shell(self, text: str, *words: str, timeout: float = 120) -> Done:
+    def shell(self, text: str, *words: str, timeout: float = 120) -> ProcessResult:
         """Run a line in the container, with the words as its arguments."""
         where = ["--lxcpath", str(self.container.path), "--name", self.container.name]
         environment = ["--clear-env", "--set-var", f"PATH={PATH}", "--set-var", "HOME=/root"]

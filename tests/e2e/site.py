@@ -16,7 +16,7 @@ import httpx
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.lab import Lab, LabNode
 from nanny_ops.lab.lxc import Container
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import AgentProcess
 from tests.e2e.cutting_proxy import CuttingProxy
@@ -107,7 +107,7 @@ class Site:
         container.create(demo_guest.prepared_image(self.lab.cache), self.lab.cluster.guests[vmid].name)
         container.start()
 
-    def inside(self, vmid: int, *argv: str, check: bool = True) -> Done:
+    def inside(self, vmid: int, *argv: str, check: bool = True) -> ProcessResult:
         """Run a program in a container, past the agent."""
         container = self.container(vmid)
         attach = ["lxc-attach", "--lxcpath", str(container.path), "--name", container.name, "--clear-env", "--"]
@@ -152,7 +152,7 @@ class Site:
                 found = self.look(operation["id"])
         return found
 
-    def carry_out(self, post: Post | None = None, **fields: Any) -> dict[str, Any]:
+    def execute(self, post: Post | None = None, **fields: Any) -> dict[str, Any]:
         """Order a patch and return the operation at its end."""
         return self.wait_for(self.order(post, **fields))
 

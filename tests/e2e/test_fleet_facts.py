@@ -128,7 +128,7 @@ def test_the_stream_comes_back_after_a_restart(site: Site) -> None:
     site.post.agent.wait_for_log("event=link_up", began)
     assert waits(log, began)[0] == pytest.approx(5, rel=0.25)
     script = site.upload("#!/bin/sh\necho '[]'\n")
-    assert site.carry_out(script_id=script)["outcome"] == "nothing_to_do"
+    assert site.execute(script_id=script)["outcome"] == "nothing_to_do"
 
 
 @pytest.mark.rows("G0-SE-01")

@@ -28,11 +28,11 @@ def test_the_sample_runs_unchanged(site: Site) -> None:
     assert digest == hashlib.sha256(SAMPLE.read_bytes()).hexdigest()
 
     site.renew(site.post.vmid)
-    planned = site.carry_out(mode="dry-run", script_id=script)
+    planned = site.execute(mode="dry-run", script_id=script)
     assert (planned["outcome"], installed(site)) == ("ok", "1.0-1"), planned
     assert site.output(planned).startswith("DRY RUN: nanny-demo-web would be upgraded\n")
 
-    applied = site.carry_out(mode="apply", script_id=script)
+    applied = site.execute(mode="apply", script_id=script)
     assert (applied["outcome"], installed(site)) == ("ok", "1.1-1"), applied
     assert "DRY RUN" not in site.output(applied)
     for operation in (planned, applied):

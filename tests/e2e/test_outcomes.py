@@ -67,7 +67,7 @@ def assert_agent_says(post: Post, operation: dict[str, Any], outcome: Outcome) -
 def test_a_script_that_was_changed_on_its_way_is_not_run(site: Site, post: Post) -> None:
     script = site.upload(a_script("# genuine\necho '[]'"))
     post.proxy.tamper(b"# genuine", b"# forged!")
-    operation = site.carry_out(script_id=script)
+    operation = site.execute(script_id=script)
     assert post.proxy.counts["tampered"] >= 1
     assert_named(post, operation, Outcome.CHECKSUM_MISMATCH)
     assert runs(site, post.vmid) == []
@@ -80,13 +80,13 @@ def test_a_script_that_the_control_plane_does_not_have(site: Site, post: Post) -
     script = site.upload(a_script("echo '[]'"))
     forged = "lost" + script[4:]
     post.proxy.tamper(script.encode(), forged.encode())
-    operation = site.carry_out(script_id=script)
+    operation = site.execute(script_id=script)
     assert_named(post, operation, Outcome.SCRIPT_UNKNOWN)
     assert runs(site, post.vmid) == []
 
 
 def test_a_guest_that_is_not_on_this_node(site: Site, post: Post) -> None:
-    operation = site.carry_out(vmid="999", script_id=site.upload(a_script("echo '[]'")))
+    operation = site.execute(vmid="999", script_id=site.upload(a_script("echo '[]'")))
     assert_named(post, operation, Outcome.TARGET_UNKNOWN)
     assert "999" in operation["reason"]
 
@@ -94,10 +94,10 @@ def test_a_guest_that_is_not_on_this_node(site: Site, post: Post) -> None:
 def test_a_container_that_is_stopped(site: Site, post: Post) -> None:
     script = site.upload(a_script("echo '[]'"))
     site.lab.stop(post.vmid)
-    operation = site.carry_out(script_id=script)
+    operation = site.execute(script_id=script)
     assert_named(post, operation, Outcome.TARGET_STOPPED)
     site.lab.start(post.vmid)
-    assert site.carry_out(script_id=script)["outcome"] == "nothing_to_do"
+    assert site.execute(script_id=script)["outcome"] == "nothing_to_do"
     assert runs(site, post.vmid) == ["ran"]
 
 
@@ -130,7 +130,7 @@ def test_a_container_that_goes_away_under_the_script(
 
 @pytest.mark.parametrize("first", ["#!/opt/none/python9", "#!/usr/bin/env python9"])
 def test_an_interpreter_that_is_not_there(site: Site, post: Post, first: str) -> None:
-    operation = site.carry_out(script_id=site.upload(a_script("echo '[]'", first)))
+    operation = site.execute(script_id=site.upload(a_script("echo '[]'", first)))
     assert_named(post, operation, Outcome.INTERPRETER_MISSING)
     assert runs(site, post.vmid) == []
 
@@ -155,18 +155,18 @@ def test_a_script_whose_order_is_cancelled_is_ended_with_its_children(site: Site
     ended = site.look(operation["id"])
     assert (ended["status"], ended["outcome"]) == ("cancelled", "cancelled")
     # The place is free again.
-    assert site.carry_out(script_id=site.upload(a_script("echo '[]'")))["outcome"] == "nothing_to_do"
+    assert site.execute(script_id=site.upload(a_script("echo '[]'")))["outcome"] == "nothing_to_do"
 
 
 @pytest.mark.parametrize("said", ["echo certainly not a list", 'echo \'{"name": "x"}\'', "echo '[1, 2]'", ":"])
 def test_a_script_that_prints_no_list(site: Site, post: Post, said: str) -> None:
-    operation = site.carry_out(script_id=site.upload(a_script(said)))
+    operation = site.execute(script_id=site.upload(a_script(said)))
     assert_named(post, operation, Outcome.BAD_OUTPUT)
     assert (operation["exit_code"], operation["package_list"]) == (0, [])
 
 
 def test_a_script_that_fails_says_why(site: Site, post: Post) -> None:
-    operation = site.carry_out(script_id=site.upload(a_script("echo the mirror is away >&2\nexit 3")))
+    operation = site.execute(script_id=site.upload(a_script("echo the mirror is away >&2\nexit 3")))
     assert_named(post, operation, Outcome.SCRIPT_FAILED)
     assert operation["exit_code"] == 3
     assert "the mirror is away" in operation["reason"]
@@ -182,7 +182,7 @@ def test_an_order_that_no_agent_fetched_expires(site: Site, post: Post) -> None:
     finally:
         post.agent.start()
     assert (operation["status"], operation["outcome"]) == ("expired", "expired"), operation
-    assert site.carry_out(script_id=script)["outcome"] == "nothing_to_do"
+    assert site.execute(script_id=script)["outcome"] == "nothing_to_do"
     assert runs(site, post.vmid) == ["ran"], "only the second order may run"
     assert "| `expired` |" in OUTCOMES.read_text()
 
@@ -227,7 +227,7 @@ def test_what_the_owner_of_the_node_forbids_is_refused(site: Site, post: Post, t
     restart(post, {"NANNY_AGENT_POLICY_FILE": str(policy)})
     try:
         assert_named(post, site.wait_for(ordered), Outcome.REFUSED)
-        assert site.carry_out(script_id=script, mode="dry-run")["outcome"] == "nothing_to_do"
+        assert site.execute(script_id=script, mode="dry-run")["outcome"] == "nothing_to_do"
         until(lambda: told_modes(site, post) == ["dry-run"], "the policy is told")
         order = {"agent_id": post.agent.id, "mode": "apply", "vmid": str(post.vmid)}
         assert site.operator.post("/api/patches", json=order).status_code == 409
@@ -246,7 +246,7 @@ def told_modes(site: Site, post: Post) -> list[str] | None:
 def test_an_order_for_a_guest_where_there_is_no_proxmox(site: Site, post: Post) -> None:
     restart(post, {"PATH": os.environ["PATH"]})
     try:
-        operation = site.carry_out(script_id=site.upload(a_script("echo '[]'")))
+        operation = site.execute(script_id=site.upload(a_script("echo '[]'")))
         assert_named(post, operation, Outcome.NO_PROXMOX)
     finally:
         restart(post, {})

@@ -65,7 +65,7 @@ def assert_ok(operation: dict[str, Any]) -> None:
 def test_the_pending_list_is_what_apt_lists(site: Site, vmid: int) -> None:
     # Offered after the container last refreshed its indexes, so only a fresh look can know it.
     site.lab.repository(vmid).add(Deb("nanny-demo-web", "1.2-1", depends="nanny-demo-lib"))
-    operation = site.carry_out(mode="dry-run")
+    operation = site.execute(mode="dry-run")
     assert_ok(operation)
     listed = upgradable(site, vmid)
     assert ("nanny-demo-web", "1.2-1", "1.0-1") in listed
@@ -79,7 +79,7 @@ def test_a_dry_run_leaves_every_file_as_it_is(site: Site, vmid: int, cold: bool)
     if cold:
         site.inside(vmid, "sh", "-c", "rm -rf /var/lib/apt/lists/* /var/cache/apt/*")
     before = snapshot(site.container(vmid).rootfs, without=VOLATILE)
-    operation = site.carry_out(mode="dry-run")
+    operation = site.execute(mode="dry-run")
     after = snapshot(site.container(vmid).rootfs, without=VOLATILE)
     assert_ok(operation)
     assert len(before) > 1000, "the container's files were not found"
@@ -90,16 +90,16 @@ def test_a_dry_run_leaves_every_file_as_it_is(site: Site, vmid: int, cold: bool)
 @pytest.mark.rows("G0-PT-01", "G0-PT-04")
 def test_an_apply_upgrades_exactly_what_it_reports(site: Site, vmid: int) -> None:
     before = versions(site, vmid)
-    operation = site.carry_out()
+    operation = site.execute()
     after = versions(site, vmid)
     assert_ok(operation)
     assert changes(operation) == changed(before, after) == {(name, new, OLD[name]) for name, new in NEW.items()}
     assert {one["action"] for one in operation["package_list"]} == {"upgrade"}
     assert operation["delivered_at"] <= operation["started_at"] <= operation["finished_at"]
     assert operation["target"] == f"lxc:{vmid}"
-    again = site.carry_out()
+    again = site.execute()
     assert (again["status"], again["outcome"], again["package_list"]) == ("completed", "nothing_to_do", [])
-    assert site.carry_out(mode="dry-run")["outcome"] == "nothing_to_do"
+    assert site.execute(mode="dry-run")["outcome"] == "nothing_to_do"
     assert site.container(vmid).rootfs.joinpath("usr/share/nanny-demo-web/index.html").read_text() == "<p>two</p>\n"
 
 
@@ -108,7 +108,7 @@ def test_an_apply_upgrades_exactly_what_it_reports(site: Site, vmid: int) -> Non
 def test_a_container_may_be_written_in_three_ways(site: Site, written: str) -> None:
     script = site.upload("#!/bin/sh\ncat /etc/hostname\necho '[]'\n")
     vmid = site.post.vmid
-    operation = site.carry_out(vmid="", lxc_id=written.format(vmid), script_id=script)
+    operation = site.execute(vmid="", lxc_id=written.format(vmid), script_id=script)
     assert operation["outcome"] == "nothing_to_do", operation
     assert (operation["lxc_id"], operation["vmid"]) == (f"lxc-{vmid}", str(vmid))
     assert site.output(operation).splitlines()[0] == site.lab.cluster.guests[vmid].name
@@ -117,8 +117,8 @@ def test_a_container_may_be_written_in_three_ways(site: Site, written: str) -> N
 def test_an_excluded_package_stays(site: Site, vmid: int) -> None:
     before = versions(site, vmid)
     excluded = ["nanny-demo-lib", "nanny-demo-tls"]
-    planned = site.carry_out(mode="dry-run", exclude=excluded)
-    operation = site.carry_out(exclude=excluded)
+    planned = site.execute(mode="dry-run", exclude=excluded)
+    operation = site.execute(exclude=excluded)
     assert_ok(operation)
     reported = changes(operation)
     assert reported == changes(planned) == changed(before, versions(site, vmid))
@@ -130,14 +130,14 @@ def test_an_excluded_package_stays(site: Site, vmid: int) -> None:
 
 def test_only_restricts_to_what_is_named(site: Site, vmid: int) -> None:
     before = versions(site, vmid)
-    operation = site.carry_out(only=["nanny-demo-lib"])
+    operation = site.execute(only=["nanny-demo-lib"])
     assert_ok(operation)
     assert changes(operation) == changed(before, versions(site, vmid)) == {("nanny-demo-lib", "2.5-1", "2.4-1")}
 
 
 def test_security_only_takes_what_the_security_suite_offers(site: Site, vmid: int) -> None:
     before = versions(site, vmid)
-    operation = site.carry_out(security_only=True)
+    operation = site.execute(security_only=True)
     assert_ok(operation)
     assert changes(operation) == changed(before, versions(site, vmid))
     assert {one["name"]: one["security"] for one in operation["package_list"]} == dict.fromkeys(SECURITY, True)
@@ -146,7 +146,7 @@ def test_security_only_takes_what_the_security_suite_offers(site: Site, vmid: in
 def test_a_changed_conffile_is_kept_and_nobody_is_asked(site: Site, vmid: int) -> None:
     conffile = site.container(vmid).rootfs / "etc/nanny-demo.conf"
     conffile.write_text("greeting = mine\n")
-    operation = site.carry_out(only=["nanny-demo-conf"])
+    operation = site.execute(only=["nanny-demo-conf"])
     assert_ok(operation)
     assert versions(site, vmid)["nanny-demo-conf"] == NEW["nanny-demo-conf"]
     assert conffile.read_text() == "greeting = mine\n"
@@ -158,9 +158,9 @@ def test_one_question_finds_what_is_below_a_version(site: Site, vmid: int) -> No
         rows = site.rows("/api/packages", name="nanny-demo-tls", below=NEW["nanny-demo-tls"])
         return [(row["target"], row["installed"]) for row in rows]
 
-    assert_ok(site.carry_out(mode="dry-run"))
+    assert_ok(site.execute(mode="dry-run"))
     assert found() == [(f"lxc:{vmid}", OLD["nanny-demo-tls"])]
-    assert_ok(site.carry_out())
+    assert_ok(site.execute())
     assert found() == []
     rows = site.rows("/api/packages", name="nanny-demo-tls")
     assert [(row["target"], row["installed"]) for row in rows] == [(f"lxc:{vmid}", NEW["nanny-demo-tls"])]
@@ -168,7 +168,7 @@ def test_one_question_finds_what_is_below_a_version(site: Site, vmid: int) -> No
 
 def test_outputs_are_for_those_who_may_order(site: Site) -> None:
     script = site.upload("#!/bin/sh\necho said aloud\necho said aside >&2\necho '[]'\n")
-    operation = site.carry_out(script_id=script)
+    operation = site.execute(script_id=script)
     assert site.output(operation) == "said aloud\n[]\n"
     assert site.output(operation, "stderr") == "said aside\n"
     for stream in ("stdout", "stderr"):

@@ -78,17 +78,17 @@ def test_a_question_that_nobody_answers_is_told_while_it_waits_then_ended_and_wh
     assert any("stalled" in note and "What shall be done?" in note for note in ended["report"]["notes"])
     assert processes_naming("9871234") == [], "the child of the package's script lives"
     for mode in ("dry-run", "apply"):
-        found = site.carry_out(mode=mode)
+        found = site.execute(mode=mode)
         assert (found["outcome"], found["exit_code"]) == ("quarantined", 6), found
         assert "nanny-demo-lib" in found["reason"]
         assert "--repair" in found["reason"]
     listed = [one["outcome"] for one in site.rows("/api/patches", target=f"lxc:{vmid}")]
     assert listed.count("quarantined") == 2
     (root / "answer").touch()
-    repaired = site.carry_out(repair=True)
+    repaired = site.execute(repair=True)
     assert repaired["outcome"] == "ok", repaired
     assert repaired["report"]["interrupted"]["repaired"] is True
-    assert site.carry_out(mode="dry-run")["outcome"] == "nothing_to_do"
+    assert site.execute(mode="dry-run")["outcome"] == "nothing_to_do"
 
 
 @pytest.mark.rows("F3")
@@ -100,14 +100,14 @@ def test_a_package_run_by_somebody_else_is_named_and_left_alone(site: Site) -> N
     site.inside(vmid, "sh", "-c", "cd /root && apt-get update && apt-get download nanny-slow")
     site.inside(vmid, "sh", "-c", "setsid dpkg -i /root/nanny-slow*.deb >/dev/null 2>&1 </dev/null &")
     until((root / "holds").exists, "dpkg is at work")
-    blocked = site.carry_out(lock_timeout_seconds=1)
+    blocked = site.execute(lock_timeout_seconds=1)
     assert (blocked["outcome"], blocked["exit_code"]) == ("blocked", 5), blocked
     holder = blocked["report"]["lock"]
     assert holder["name"] == "dpkg"
     assert f"process {holder['pid']} (dpkg)" in blocked["reason"]
     assert site.inside(vmid, "cat", f"/proc/{holder['pid']}/comm").stdout == b"dpkg\n"
     (root / "release").touch()
-    assert site.carry_out(mode="dry-run", lock_timeout_seconds=60)["outcome"] in ("ok", "nothing_to_do")
+    assert site.execute(mode="dry-run", lock_timeout_seconds=60)["outcome"] in ("ok", "nothing_to_do")
 
 
 @pytest.mark.rows("F5", "F6", "F16")
@@ -119,7 +119,7 @@ def test_an_order_that_breaks_the_service_is_set_back_and_the_service_answers(si
     site.lab.start(vmid)
     around: dict[str, Any] = {"protect": "require-snapshot", "probes": [asdict(served_page.ONE)]}
     script = site.upload(f"#!/bin/sh\necho two >/srv/page\necho new >/srv/after\n{LIST}\n")
-    operation = site.carry_out(script_id=script, **around)
+    operation = site.execute(script_id=script, **around)
     assert (operation["status"], operation["outcome"]) == ("failed", "rolled_back"), operation
     report = operation["report"]
     assert (report["rolled_back"], report["left_in"], report["protection"]["kept"]) == (True, "running", True)
@@ -128,7 +128,7 @@ def test_an_order_that_breaks_the_service_is_set_back_and_the_service_answers(si
     assert (container.rootfs / served_page.PAGE).read_text() == "one\n"
     assert not (container.rootfs / "srv/after").exists()
     good = site.upload(f"#!/bin/sh\necho new >/srv/after\n{LIST}\n")
-    assert site.carry_out(script_id=good, **around)["outcome"] == "ok"
+    assert site.execute(script_id=good, **around)["outcome"] == "ok"
     assert (container.rootfs / "srv/after").exists()
 
 
@@ -140,12 +140,12 @@ def test_a_host_is_never_said_to_be_protected_and_is_left_alone_without_quorum(s
         answer = site.operator.post("/api/patches", json=order)
         assert answer.status_code == 422
         assert "a host has no snapshot or backup" in answer.json()["error"]["message"]
-    ended = site.carry_out(vmid="", script_id=script, protect="prefer-snapshot")
+    ended = site.execute(vmid="", script_id=script, protect="prefer-snapshot")
     assert ended["outcome"] == "ok", ended
     assert "makes no snapshots" in ended["report"]["protection"]["why_not"]
     site.lab.cluster.quorate = False
     try:
-        refused = site.carry_out(vmid="", script_id=script)
+        refused = site.execute(vmid="", script_id=script)
     finally:
         site.lab.cluster.quorate = True
     assert refused["outcome"] == "blocked", refused

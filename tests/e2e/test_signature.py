@@ -80,7 +80,7 @@ def runs(site: Site) -> int:
 def assert_refused(site: Site, post: Post, script: str, outcome: Outcome) -> None:
     """Order a script and check that it is not run, and that everybody has the same word for why."""
     before = runs(site)
-    operation = site.carry_out(script_id=script)
+    operation = site.execute(script_id=script)
     assert (operation["status"], operation["outcome"]) == ("failed", outcome), operation
     assert "not run" in operation["reason"]
     said = re.compile(rf"event=delivered operation={operation['id']} kind=patch outcome={outcome}\b")
@@ -93,7 +93,7 @@ def assert_refused(site: Site, post: Post, script: str, outcome: Outcome) -> Non
 def assert_runs(site: Site, script: str) -> None:
     """Order a script and check that it ran once."""
     before = runs(site)
-    assert site.carry_out(script_id=script)["outcome"] == "nothing_to_do"
+    assert site.execute(script_id=script)["outcome"] == "nothing_to_do"
     assert runs(site) == before + 1
 
 

@@ -65,7 +65,7 @@ def as_admin(lab: Lab) -> ProxmoxAccess:
 
 def protected(site: Site, script: str = LIST, **asked: Any) -> dict[str, Any]:
     """Carry out a patch that needs a snapshot."""
-    return site.carry_out(script_id=site.upload(script), protect="require-snapshot", **asked)
+    return site.execute(script_id=site.upload(script), protect="require-snapshot", **asked)
 
 
 def ours(site: Site) -> list[str]:

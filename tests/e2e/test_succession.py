@@ -55,7 +55,7 @@ def restart(site: Site) -> None:
 def test_a_node_keeps_what_is_known_of_it(site: Site, lab: Lab) -> None:
     agent, vmids = site.post.agent, set(lab.cluster.guests)
     until(lambda: set(guests(site)) == vmids, "all guests")
-    assert site.carry_out(mode="dry-run")["outcome"] in {"ok", "nothing_to_do"}
+    assert site.execute(mode="dry-run")["outcome"] in {"ok", "nothing_to_do"}
     target = f"lxc:{site.post.vmid}"
     ids, known, former = {vmid: row["id"] for vmid, row in guests(site).items()}, kept(site)[target], agent.id
     assert known[0] != "unknown"

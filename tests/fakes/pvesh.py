@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from tests.fakes.guest_node import NODE, GuestNode
 
 
@@ -17,10 +17,10 @@ class Programs:
     node: GuestNode = field(default_factory=GuestNode)
     ran: list[list[str]] = field(default_factory=list)
 
-    def __call__(self, argv: Sequence[str], **_how: Any) -> Done:
+    def __call__(self, argv: Sequence[str], **_how: Any) -> ProcessResult:
         self.ran.append(list(argv))
         if argv[0] != "pvesh":
-            return Done(argv=tuple(argv), exit_code=0, stdout=b"", stderr=b"")
+            return ProcessResult(argv=tuple(argv), exit_code=0, stdout=b"", stderr=b"")
         verb, path, words = argv[1], argv[2].strip("/").replace("localhost", NODE), argv[3:]
         told = {name.removeprefix("--"): value for name, value in zip(words[::2], words[1::2], strict=True)}
         told.pop("output-format")
@@ -29,8 +29,8 @@ class Programs:
             answer = json.dumps(call(path, **told)).encode()
         except ProxmoxError as error:
             text = str(error.details.get("reason", error.message)).encode()
-            return Done(argv=tuple(argv), exit_code=255, stdout=b"", stderr=text)
-        return Done(argv=tuple(argv), exit_code=0, stdout=answer, stderr=b"")
+            return ProcessResult(argv=tuple(argv), exit_code=255, stdout=b"", stderr=text)
+        return ProcessResult(argv=tuple(argv), exit_code=0, stdout=answer, stderr=b"")
 
     @property
     def orders(self) -> list[str]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 
 from nanny_ops.machine.procedure.target_query import SCRIPT
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 
 
 def is_round(argv: Sequence[str]) -> bool:
@@ -11,7 +11,7 @@ def is_round(argv: Sequence[str]) -> bool:
     return list(argv[:3]) == ["sh", "-c", SCRIPT]
 
 
-def answer(argv: Sequence[str], one: Callable[[Sequence[str]], Done]) -> Done:
+def answer(argv: Sequence[str], one: Callable[[Sequence[str]], ProcessResult]) -> ProcessResult:
     """Return what a round says, with ``one`` as the program that each question runs."""
     mark, words, said, number = argv[4], list(argv[5:]), b"", 0
     while words:
@@ -21,4 +21,4 @@ def answer(argv: Sequence[str], one: Callable[[Sequence[str]], Done]) -> Done:
         told = done.stdout if stream == "1" else done.stderr
         said += b"\n%b %d\n%b\n%b %d %d\n" % (mark.encode(), number, told, mark.encode(), number, code)
         words, number = words[4 + count :], number + 1
-    return Done(argv=tuple(argv), exit_code=0, stdout=said, stderr=b"")
+    return ProcessResult(argv=tuple(argv), exit_code=0, stdout=said, stderr=b"")

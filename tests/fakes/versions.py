@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.update_verbs import StageUpdate
 from nanny_ops.machine.versions import Versions
 from tests.fakes.release import archive
@@ -62,14 +62,14 @@ class FakeRun:
         self.prefix, self.self_test, self.fails = prefix, self_test, fails
         self.seen: list[Sequence[str]] = []
 
-    def __call__(self, argv: Sequence[str], **_given: Any) -> Done:
+    def __call__(self, argv: Sequence[str], **_given: Any) -> ProcessResult:
         self.seen.append(argv)
         if self.fails[0] and self.fails[0] in argv:
-            return Done(argv=tuple(argv), exit_code=1, stdout=b"", stderr=self.fails[1].encode())
+            return ProcessResult(argv=tuple(argv), exit_code=1, stdout=b"", stderr=self.fails[1].encode())
         out = b""
         if "venv" in argv:
             manifest = json.loads((self.prefix / ".staging/tree/manifest.json").read_bytes())
             make_version(self.prefix, manifest["version"], Path(argv[-1]).name, self.self_test)
         if argv[-1] == "--version":
             out = f"nanny-agent {Path(argv[0]).parents[1].name.rpartition('-')[0]}\n".encode()
-        return Done(argv=tuple(argv), exit_code=0, stdout=out, stderr=b"")
+        return ProcessResult(argv=tuple(argv), exit_code=0, stdout=out, stderr=b"")

@@ -13,7 +13,7 @@ from nanny_ops.lab.apt_repository import OFFERED
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.machine.packages.note import Notes, read
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from tests.lab_fixtures import need_real_containers
@@ -41,7 +41,7 @@ class Root:
         self.said = (done.stderr.decode().splitlines() or [""])[-1]
         return done.exit_code, sorted(one.name for one in parse(done.stdout)), read(done.stdout)
 
-    def run(self, text: str) -> Done:
+    def run(self, text: str) -> ProcessResult:
         """Run shell text inside."""
         environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C"}
         return run(["chroot", str(self.path), "sh", "-c", text], timeout=100, env=environment)

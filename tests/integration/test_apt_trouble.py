@@ -13,7 +13,7 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.lxc import Container
 from nanny_ops.machine.packages.note import read
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import LockHolder, RemainingPackage
@@ -44,7 +44,7 @@ class Debian:
         container.start()
         self.shell("cat >/root/apt.sh", assembled("apt.sh"))
 
-    def shell(self, text: str, stdin: bytes | None = None) -> Done:
+    def shell(self, text: str, stdin: bytes | None = None) -> ProcessResult:
         argv = [str(self.lab.nodes[0].bin_dir / "pct"), "exec", "101", "--", "sh", "-c", text]
         return run(argv, timeout=100, stdin=stdin)
 

@@ -27,11 +27,11 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 
 
 def begin(folder: Path, job_id: str, body: str) -> None:
-    jobs.start(folder, signed(body, job_id), launch=lambda where, seal: jobs.launch(where, seal, carrier=carry))
+    jobs.start(folder, signed(body, job_id), launch=lambda where, seal: jobs.launch(where, seal, launcher=launch))
 
 
-def carry(directory: Path, seal: str) -> object:
-    return fork_client.carry(directory, seal, detached)
+def launch(directory: Path, seal: str) -> object:
+    return fork_client.launch(directory, seal, detached)
 
 
 def until(true: Callable[[], object], seconds: float = 60) -> None:
@@ -65,7 +65,7 @@ def test_jobs_of_one_folder_share_what_has_read_the_code(folder: Path) -> None:
     first, gate = gated(folder, "op-1")
     server = parent(first)
     assert b"nanny_ops.machine.fork_server" in Path(f"/proc/{server}/cmdline").read_bytes()
-    assert fork_client.ask(folder.parent / fork_client.FOLDER, folder / "op-1", "", os.environ) == BUSY
+    assert fork_client.request_fork(folder.parent / fork_client.FOLDER, folder / "op-1", "", os.environ) == BUSY
     gate.touch()
     assert result_of(folder, "op-1").outcome == "nothing_to_do"
     second, gate = gated(folder, "op-2")
@@ -103,11 +103,14 @@ def test_a_supervisor_that_fails_says_why_where_its_server_is_heard(tmp_path: Pa
     place.mkdir(mode=0o700)
     argv = [sys.executable, "-m", "nanny_ops.machine.fork_server", str(place), "--in-unit"]
     with said.open("wb") as heard, subprocess.Popen(argv, stderr=heard) as server:
-        until((place / fork_client.name()).exists)
+        until((place / fork_client.socket_name()).exists)
         until(
-            lambda: fork_client.ask(place, tmp_path / "job", "", {}) is None and "supervisor_failed" in said.read_text()
+            lambda: (
+                fork_client.request_fork(place, tmp_path / "job", "", {}) is None
+                and "supervisor_failed" in said.read_text()
+            )
         )
-        (place / fork_client.name()).unlink()
+        (place / fork_client.socket_name()).unlink()
         server.wait(60)
     assert "Error" in said.read_text()
 
@@ -123,4 +126,4 @@ fork_server.serve(pathlib.Path(sys.argv[1]), lambda: print("ready"), idle=0.1)
 """
     done = subprocess.run([sys.executable, "-c", code, place], capture_output=True, timeout=60, check=True)
     assert done.stdout == b"ready\n"
-    assert not (place / fork_client.name()).exists()
+    assert not (place / fork_client.socket_name()).exists()

@@ -60,7 +60,7 @@ def ask(lab: Lab, folder: Path, *, force: bool = False) -> JobResult:
 
     environ = {"PATH": f"{lab.nodes[0].bin_dir}:/bin"}
     run = RebootRun(folder / "jobs" / "r-1", job, journal, environ, mark=mark, start_later=lambda _folder: None)
-    return run.carry_out()
+    return run.execute()
 
 
 def kinds(lab: Lab, since: int) -> list[str]:
@@ -113,7 +113,7 @@ def test_one_that_an_earlier_agent_left_stopped_is_started(web: Lab, tmp_path: P
     pending_start.add(folder, pending_start.PendingStart(vmid=WEB, kind="lxc", order_id="r-0", since=since))
     web.stop(WEB)
     Starter(folder, api(web)).run()
-    assert (runs(web), pending_start.listing(folder)) == (True, [])
+    assert (runs(web), pending_start.list_pending(folder)) == (True, [])
 
 
 def test_a_container_under_high_availability_comes_back_and_stays_wanted(web: Lab, tmp_path: Path) -> None:

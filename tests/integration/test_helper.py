@@ -18,7 +18,7 @@ import httpx
 import pytest
 
 from nanny_ops.agent.helper_socket import HelperSocket
-from nanny_ops.agent.machine_client import InProcess, Split
+from nanny_ops.agent.machine_client import InProcessClient, SplitClient
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
 from nanny_ops.errors import MachineError, VerbRefused
@@ -136,7 +136,7 @@ class InThisProcess:
 
     def __init__(self, folder: Path) -> None:
         self.folder = str(folder)
-        self._machine = InProcess(perform, jobs_dir=folder / "jobs")
+        self._machine = InProcessClient(perform, jobs_dir=folder / "jobs")
 
     def ask(self, verb: JobVerb) -> JobState:
         return asyncio.run(self._machine.do(verb))
@@ -318,7 +318,7 @@ def test_an_order_goes_through_the_helper_to_its_result(helper: Helper, tmp_path
     )
 
     async def go(order_id: str) -> dict[str, Any]:
-        machine = Split(InProcess(perform, jobs_dir=tmp_path / "unused"), HelperSocket(helper.path).do)
+        machine = SplitClient(InProcessClient(perform, jobs_dir=tmp_path / "unused"), HelperSocket(helper.path).do)
         context = make_context(plane, machine, sleep=lambda _seconds: asyncio.sleep(0.05))
         context.trust.local = read_local(str(helper.folder / "keys"))
         kept = Spool(tmp_path / "spool.sqlite", cap=10)

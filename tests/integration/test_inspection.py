@@ -14,7 +14,7 @@ from nanny_ops.lab import lxc
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.inspection import run_step
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.diagnosis import CommandResult, Scope
 from tests.e2e.site import until
 from tests.steps import CONTAINER, step
@@ -63,7 +63,7 @@ def inspect(lab: Lab, *lines: str, scope: Scope = CONTAINER, **options: Any) -> 
 def test_one_pct_exec_runs_each_command_within_its_limits(lab: Lab) -> None:
     calls = []
 
-    def counted(argv: list[str], **options: Any) -> Done:
+    def counted(argv: list[str], **options: Any) -> ProcessResult:
         calls.append(argv[:3])
         return run(argv, **options)
 

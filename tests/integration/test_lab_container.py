@@ -14,7 +14,7 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.lab.tree import tree_hash
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from tests.lab_fixtures import real_lab
 
 __all__ = ["real_lab"]
@@ -32,11 +32,11 @@ def running(real_lab: Lab) -> Lab:
     return real_lab
 
 
-def pct(lab: Lab, *words: str, stdin: bytes | None = None, timeout: float = 60) -> Done:
+def pct(lab: Lab, *words: str, stdin: bytes | None = None, timeout: float = 60) -> ProcessResult:
     return run([str(lab.nodes[0].bin_dir / "pct"), *words], timeout=timeout, stdin=stdin)
 
 
-def inside(lab: Lab, *words: str, stdin: bytes | None = None) -> Done:
+def inside(lab: Lab, *words: str, stdin: bytes | None = None) -> ProcessResult:
     return pct(lab, "exec", str(VMID), "--", *words, stdin=stdin)
 
 

@@ -122,7 +122,7 @@ def test_a_guest_that_is_elsewhere_is_named(api: Client) -> None:
 @pytest.mark.rows("PVE-31")
 def test_a_snapshot_is_made_rolled_back_and_deleted(api: Client) -> None:
     made = snapshot.create(api, SNAP, "pre", "before the patch")
-    assert [found.name for found in snapshot.listing(api, SNAP)] == ["nanny-pre"]
+    assert [found.name for found in snapshot.list_snapshots(api, SNAP)] == ["nanny-pre"]
     assert made.description.strip() == "before the patch"
     with pytest.raises(errors.TaskFailed, match="already used"):
         snapshot.create(api, SNAP, "pre")
@@ -130,7 +130,7 @@ def test_a_snapshot_is_made_rolled_back_and_deleted(api: Client) -> None:
     assert status(api, SNAP) == "stopped"
     snapshot.delete(api, SNAP, "nanny-pre")
     snapshot.delete(api, SNAP, "nanny-pre")
-    assert snapshot.listing(api, SNAP) == []
+    assert snapshot.list_snapshots(api, SNAP) == []
 
 
 @pytest.mark.rows("PVE-31")

@@ -13,7 +13,7 @@ from tests.job_contract import signed
 
 
 def begin(folder: Path, order: ScriptJob) -> None:
-    jobs.start(folder, order, launch=lambda directory, seal: jobs.launch(directory, seal, carrier=detached))
+    jobs.start(folder, order, launch=lambda directory, seal: jobs.launch(directory, seal, launcher=detached))
 
 
 def result_of(folder: Path, job_id: str) -> JobResult:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.errors import VerbRefused
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.staging import PIP, stage
 from nanny_ops.machine.update_verbs import StageUpdate
 from nanny_ops.machine.versions import Versions
@@ -75,7 +75,7 @@ def left(versions: Versions) -> set[str]:
     return found | {path.name for path in (versions.prefix / "versions").iterdir()}
 
 
-def kill_inside_pip(argv: Sequence[str], **given: Any) -> Done:
+def kill_inside_pip(argv: Sequence[str], **given: Any) -> ProcessResult:
     """Run a program, and kill it while it unpacks when it is pip."""
     if not any(word.endswith(PIP) for word in argv):
         return run(argv, **given)
@@ -87,7 +87,7 @@ def kill_inside_pip(argv: Sequence[str], **given: Any) -> Done:
             assert time.monotonic() < ends
             time.sleep(0.001)
         pip.kill()
-    return Done(argv=tuple(argv), exit_code=pip.returncode, stdout=b"", stderr=b"")
+    return ProcessResult(argv=tuple(argv), exit_code=pip.returncode, stdout=b"", stderr=b"")
 
 
 @pytest.mark.rows("F7")

@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.deb import build as build_deb
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from release.package import build
 from release.wheel import architecture
 from tests.machines.conftest import need_machines
@@ -37,7 +37,7 @@ def root(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         lift_image(home / "root")
 
 
-def inside(root: Path, *argv: str) -> Done:
+def inside(root: Path, *argv: str) -> ProcessResult:
     environ = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
     return run(["chroot", str(root), *argv], timeout=60, env=environ)
 

@@ -11,7 +11,7 @@ import pytest
 
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.deb import build as build_deb
-from nanny_ops.lab.file_tree import OF_SSH, differences, of_system
+from nanny_ops.lab.file_tree import SSH_PATHS, differences, of_system
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
@@ -55,7 +55,7 @@ class Site:
 
     def read(self) -> dict[str, str]:
         """Describe the machine's lasting files."""
-        return of_system(self.machine.rootfs, without=(*OF_SSH, *OF_SYSTEMD))
+        return of_system(self.machine.rootfs, without=(*SSH_PATHS, *OF_SYSTEMD))
 
 
 @pytest.fixture(scope="module")

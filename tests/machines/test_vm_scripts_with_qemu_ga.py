@@ -103,7 +103,7 @@ def ordered(script: str, directory: Path, *arguments: str, timeout: int = 60) ->
 
 
 def carried_out(target: Qemu, call: Call, directory: Path) -> Verdict:
-    return ScriptRun(directory, target, 1 << 20, needs_halt=True).run(call, begun=lambda: None)
+    return ScriptRun(directory, target, 1 << 20, needs_halt=True).run(call, on_start=lambda: None)
 
 
 def test_a_script_runs_in_the_machine_and_leaves_nothing(target: Qemu, machine: SystemdMachine, tmp_path: Path) -> None:
@@ -234,7 +234,7 @@ def test_a_look_asks_the_machine_itself_and_all_of_it_at_once(target: Qemu) -> N
     served = probe_checks.parse_services(answers[2])
     assert served is not None
     assert "qga.service" in served
-    found = [probe_checks.judge(one, output, sorted(served)) for one, output in zip(asked, answers, strict=True)]
+    found = [probe_checks.evaluate(one, output, sorted(served)) for one, output in zip(asked, answers, strict=True)]
     assert [healthy for healthy, _ in found] == [True, False, True, True, False, False]
     assert found[5][1] == "The command ended with exit code 3. bad"
 

@@ -31,7 +31,7 @@ class Followed:
 
     def patch(self, **fields: Any) -> str:
         """Patch the container, by default as a dry run, and return the order's id when it has ended."""
-        done = self.site.carry_out(**{"mode": "dry-run", **fields})
+        done = self.site.execute(**{"mode": "dry-run", **fields})
         assert done["status"] == "completed", done
         self.orders.append(str(done["id"]))
         return self.orders[-1]

@@ -60,13 +60,13 @@ class CallbackModule(CallbackBase):
 
     def v2_playbook_on_stats(self, stats):
         """Write it all."""
-        told = {"done": self._done, "changed": self._changed, "failed": self._failed}
+        summary = {"done": self._done, "changed": self._changed, "failed": self._failed}
         path = Path(self.get_option("path"))
         if path.is_dir():
             path /= f"told.{self._playbook}.json"
-        path.write_text(json.dumps(told), encoding="utf-8")
+        path.write_text(json.dumps(summary), encoding="utf-8")
 
     def _note(self, result):
         task = result.task.name or result.task.action
-        said = str(result.result.get("msg", ""))
-        self._failed.append({"host": result.host.get_name(), "task": task, "message": said})
+        message = str(result.result.get("msg", ""))
+        self._failed.append({"host": result.host.get_name(), "task": task, "message": message})

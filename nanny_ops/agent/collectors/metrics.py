@@ -17,7 +17,7 @@ from nanny_ops.protocol.policy import PolicyReport
 
 PATH = "/api/agent"
 #: The policy is reported again after this many readings: it rarely changes and may have thousands of entries.
-POLICY_EVERY = 10
+POLICY_INTERVAL = 10
 
 
 class Metrics:
@@ -54,7 +54,7 @@ class Metrics:
     def _due_policy(self) -> PolicyReport | None:
         """Return the effective policy with the first reading and periodically afterwards."""
         self._readings += 1
-        return policy.report(self._policy, self._policy_file) if self._readings % POLICY_EVERY == 1 else None
+        return policy.report(self._policy, self._policy_file) if self._readings % POLICY_INTERVAL == 1 else None
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
         """Return all readings: host metrics need no response."""

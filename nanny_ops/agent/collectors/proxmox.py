@@ -21,10 +21,10 @@ PART = 512 * 1024
 #: Attempts per report and cycle; the next cycle resends whatever did not arrive.
 TRIES = 3
 #: Cycles of usage data kept while the control plane is unreachable: one day.
-KEPT = 288
+MAX_SPOOLED_CYCLES = 288
 #: Cycles for which the four legacy reports are sent to a control plane that lacks the inventory report.
 LEGACY_CYCLES = 12
-_NO_SUCH_ADDRESS = frozenset({404, 405, 501})
+_NO_ROUTE = frozenset({404, 405, 501})
 _SPLIT = ("lxc", "qemu", "usage")
 
 
@@ -38,12 +38,12 @@ class Proxmox:
         """Create the reader; each response determines the next report."""
         self._machine, self._access = context.machine, context.proxmox
         self._client, self._now, self._note = context.client, context.now, context.proxmox_read
-        self._said = InventoryAnswer(reports_cluster=True)
+        self._logged = InventoryAnswer(reports_cluster=True)
         self._acknowledged, self._cycle, self._guide = 0, 0, 0
         self._problems: set[str] = set()
-        self._found: ProxmoxReading | None = None
+        self._reading: ProxmoxReading | None = None
         self._at = ""
-        self._spoke_for: list[str] = []
+        self._reported_nodes: list[str] = []
         self._doubtful = False
 
     def renew(self, context: Context) -> None:
@@ -62,23 +62,26 @@ class Proxmox:
         self._at = stamp(self._now())
         order = ReadProxmox(
             access=self._access,
-            reports_cluster=self._said.reports_cluster,
-            speaks_for=self._said.speaks_for,
+            reports_cluster=self._logged.reports_cluster,
+            speaks_for=self._logged.speaks_for,
             acknowledged=0 if self._guide else self._acknowledged,
             doubts_rights=self._doubtful,
         )
         self._doubtful = False
         try:
-            self._found, self._spoke_for = await self._machine.do(order), order.speaks_for
+            self._reading, self._reported_nodes = await self._machine.do(order), order.speaks_for
         except NannyError as error:
             self._note(error.message)
             raise
-        self._log(self._found)
+        self._log(self._reading)
         if self._guide > 1:
             self._guide -= 1
-            return singles(self._found.values)
+            return to_legacy_reports(self._reading.values)
         self._guide = 0
-        return [Reading(path=INVENTORY, body=msgspec.json.encode(part)) for part in parts(self._found.values, self._at)]
+        return [
+            Reading(path=INVENTORY, body=msgspec.json.encode(part))
+            for part in split_report(self._reading.values, self._at)
+        ]
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
         """Send the reports of the last reading; the responses set the scope of the next one.
@@ -87,57 +90,57 @@ class Proxmox:
         the report sender. Raises ProxmoxError if the extra reading fails.
         """
         left = await self._send(readings)
-        if not set(self._said.speaks_for) - set(self._spoke_for):
+        if not set(self._logged.speaks_for) - set(self._reported_nodes):
             return left
         return left + await self._send(await self.collect())
 
     async def _send(self, readings: list[Reading]) -> list[Reading]:
-        if self._found is None or not readings or readings[0].path != INVENTORY:
+        if self._reading is None or not readings or readings[0].path != INVENTORY:
             return readings
         try:
             for reading in readings:
                 body = msgspec.Raw(reading.body)
                 answer = await self._client.request("POST", INVENTORY, body=body, tries=TRIES, waits=False)
-                self._said = answer.read(InventoryAnswer)
+                self._logged = answer.read(InventoryAnswer)
         except Rejected as error:
-            return self._refused(error, self._found)
+            return self._handle_rejection(error, self._reading)
         except NannyError as error:
             log.info("event=inventory_kept reason=%r", error.message)
-            return [self._usage(self._found.values, self._at)]
-        self._acknowledged = 0 if self._said.resend else self._found.serial
+            return [self._usage(self._reading.values, self._at)]
+        self._acknowledged = 0 if self._logged.resend else self._reading.serial
         return []
 
-    def _refused(self, error: Rejected, found: ProxmoxReading) -> list[Reading]:
-        if error.details.get("status") not in _NO_SUCH_ADDRESS:
+    def _handle_rejection(self, error: Rejected, reading: ProxmoxReading) -> list[Reading]:
+        if error.details.get("status") not in _NO_ROUTE:
             log.warning("event=inventory_refused reason=%r", error.message)
             return []
         log.info("event=inventory_unknown action='the reports of single objects are sent instead'")
         whole = self._acknowledged == 0
         self._guide, self._acknowledged = LEGACY_CYCLES, 0
-        return singles(found.values) if whole else []
+        return to_legacy_reports(reading.values) if whole else []
 
     def _usage(self, values: dict[str, Any], at: str) -> Reading:
         """Return the usage data, which cannot be read again later; the next cycle resends the rest."""
         kept = {name: values[name] for name in ("node", "usage", "node_usage") if name in values}
         body = msgspec.json.encode({"at": at, **kept})
-        return Reading(path=INVENTORY, body=body, subject=f"inventory/{self._cycle % KEPT}")
+        return Reading(path=INVENTORY, body=body, subject=f"inventory/{self._cycle % MAX_SPOOLED_CYCLES}")
 
-    def _log(self, found: ProxmoxReading) -> None:
+    def _log(self, reading: ProxmoxReading) -> None:
         """Log each problem once until it is resolved."""
-        self._note(" ".join(found.problems), partial=bool(found.problems) and answers(found.values))
-        for problem in found.problems:
+        self._note(" ".join(reading.problems), partial=bool(reading.problems) and has_data(reading.values))
+        for problem in reading.problems:
             if problem not in self._problems:
-                log.warning("event=proxmox_incomplete node=%s problem=%r", found.node_name, problem)
-        self._problems = set(found.problems)
+                log.warning("event=proxmox_incomplete node=%s problem=%r", reading.node_name, problem)
+        self._problems = set(reading.problems)
 
 
-def answers(values: dict[str, Any]) -> bool:
+def has_data(values: dict[str, Any]) -> bool:
     """Return whether Proxmox VE accepted the token and returned any data."""
     states = {fact["section"]: fact["state"] for fact in values.get("facts", ()) if not fact["object"]}
     return states.get("resources") == "ok" and states.get("rights") != "forbidden"
 
 
-def parts(values: dict[str, Any], at: str) -> Iterator[dict[str, Any]]:
+def split_report(values: dict[str, Any], at: str) -> Iterator[dict[str, Any]]:
     """Split a reading into self-contained reports; the first has everything except further bodies and usage."""
     part: dict[str, Any] = {"at": at, **{name: value for name, value in values.items() if name not in _SPLIT}}
     size = 0
@@ -152,16 +155,16 @@ def parts(values: dict[str, Any], at: str) -> Iterator[dict[str, Any]]:
     yield part
 
 
-def singles(values: dict[str, Any]) -> list[Reading]:
+def to_legacy_reports(values: dict[str, Any]) -> list[Reading]:
     """Return the legacy per-object reports: the cluster, its nodes, then the guests."""
     clusters = [values["cluster"]] if values.get("cluster") is not None else []
     return [
-        *(_single("cluster", "cluster_name", cluster) for cluster in clusters),
-        *(_single("node", "name", node) for node in values.get("nodes", [])),
-        *(_single("lxc", "vmid", guest) for guest in values.get("lxc", [])),
-        *(_single("qemu", "vmid", guest) for guest in values.get("qemu", [])),
+        *(_legacy_report("cluster", "cluster_name", cluster) for cluster in clusters),
+        *(_legacy_report("node", "name", node) for node in values.get("nodes", [])),
+        *(_legacy_report("lxc", "vmid", guest) for guest in values.get("lxc", [])),
+        *(_legacy_report("qemu", "vmid", guest) for guest in values.get("qemu", [])),
     ]
 
 
-def _single(kind: str, key: str, body: dict[str, Any]) -> Reading:
+def _legacy_report(kind: str, key: str, body: dict[str, Any]) -> Reading:
     return Reading(path=PATH + kind, body=msgspec.json.encode(body), subject=f"{kind}/{body.get(key)}")

@@ -27,13 +27,13 @@ class Operation(Protocol):
     def target(self, order: Order) -> str:
         """Return the target of the order. Raises Refused."""
 
-    async def carry_out(self, order: Order, session: OrderSession) -> Finding:
+    async def execute(self, order: Order, session: OrderSession) -> Finding:
         """Run the order, or reattach to it after a restart. Raises Refused, Withdrawn and NannyError."""
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Report the result. Raises Rejected if it is permanently refused."""
 
-    async def tidy(self, order_id: str) -> None:
+    async def clean_up(self, order_id: str) -> None:
         """Clean up after the result was delivered."""
 
 

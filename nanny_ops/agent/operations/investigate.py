@@ -19,7 +19,7 @@ from nanny_ops.machine.policy import HOST, report
 from nanny_ops.machine.verbs import DescribeHost, RunStep
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import (
-    LONGEST_TIMEOUT,
+    MAX_TIMEOUT,
     ChatCompletion,
     ChatMessage,
     InvestigationRecord,
@@ -53,7 +53,7 @@ class Investigate:
         """Return a queue apart from the target's other orders, so that a patch that hangs can be investigated."""
         return f"investigation:{convert_record(order, InvestigationRecord).scope.vmid or HOST}"
 
-    async def carry_out(self, order: Order, session: OrderSession) -> Finding:
+    async def execute(self, order: Order, session: OrderSession) -> Finding:
         """Take turns until the diagnosis. Raises Refused, Withdrawn, Deferred, Unreachable."""
         record = convert_record(order, InvestigationRecord)
         if forbidden := self._context.policy.refuses_operation(self.kind, str(record.scope.vmid or HOST)):
@@ -83,13 +83,13 @@ class Investigate:
         body = InvestigationReport(outcome=outcome, reason=finding.reason[:2000], lease=order.lease, claim=order.claim)
         await self._context.client.request("POST", f"/api/investigations/{quote(order.id, safe='')}/report", body=body)
 
-    async def tidy(self, order_id: str) -> None:
+    async def clean_up(self, order_id: str) -> None:
         """Do nothing: an investigation writes no files."""
         del order_id
 
     async def _take_turns(self, record: InvestigationRecord) -> None:
         context, allowed = self._context, report(self._context.policy, "")
-        deadline = context.now() + timedelta(seconds=min(record.timeout_seconds, LONGEST_TIMEOUT) + GRACE)
+        deadline = context.now() + timedelta(seconds=min(record.timeout_seconds, MAX_TIMEOUT) + GRACE)
         number, content, turns = 0, await self._describe(record), 0
         while turns < MAX_TURNS and context.now() < deadline:
             turn = InvestigationTurn(investigation_id=record.id, messages=[ChatMessage(content=content)], turn=number)

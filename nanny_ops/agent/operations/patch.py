@@ -20,7 +20,7 @@ from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.verbs import Job, ScriptJob
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Kind, Outcome
-from nanny_ops.protocol.patch import LONGEST_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
+from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, SNAPSHOT_KEEP, Hook
 from nanny_ops.protocol.probe import STATELESS
 
@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 #: Seconds allowed for the steps around a script except hooks, and for a backup or snapshot and its rollback.
 STEPS, PROTECTION = 3600, 12 * 3600
 #: Bytes sent of each output after the control plane refused the full result as too large.
-SHORT = 256 * 1024
+TRUNCATED_BYTES = 256 * 1024
 REASON_CAP, PACKAGES_CAP = 4096, 50_000
 #: Statuses after which a smaller result may be accepted.
 _TRIMMABLE = frozenset({400, 413, 422})
@@ -54,7 +54,7 @@ class Patch(JobOperation[PatchRecord]):
         Mode, target and scripts are checked as each script is fetched.
         """
         dry_run = convert_record(order, PatchRecord).mode == "dry-run"
-        if late := self._policy.mistimed(self._now(), dry_run=dry_run):
+        if late := self._policy.refuses_time(self._now(), dry_run=dry_run):
             raise Refused(Outcome.REFUSED, late)
 
     async def prepare(self, order: Order) -> ScriptJob:
@@ -70,7 +70,7 @@ class Patch(JobOperation[PatchRecord]):
             script=script.content,
             sha256=script.sha256,
             argv=argv,
-            timeout_seconds=min(max(1, record.timeout_seconds), LONGEST_TIMEOUT),
+            timeout_seconds=min(max(1, record.timeout_seconds), MAX_TIMEOUT),
             dry_run=record.mode == "dry-run",
             output_cap=OUTPUT_CAP,
             script_id=record.script_id,
@@ -107,11 +107,11 @@ class Patch(JobOperation[PatchRecord]):
         else:
             return
         try:
-            await self._upload(order, finding, cap=SHORT)
+            await self._upload(order, finding, cap=TRUNCATED_BYTES)
         except Rejected as error:
             if error.details.get("status") not in _TRIMMABLE:
                 raise
-            await self._upload(order, _bare(finding, error), cap=SHORT)
+            await self._upload(order, _bare(finding, error), cap=TRUNCATED_BYTES)
 
     async def _upload(self, order: Order, finding: Finding, *, cap: int) -> None:
         metadata = msgspec.json.encode(self.result(order, finding, cut=bool(cap)))
@@ -196,7 +196,7 @@ async def _hook(hook: Hook, record: PatchRecord, scripts: Scripts, target: str) 
         script=script.content,
         sha256=hashlib.sha256(script.content).hexdigest(),
         argv=list(hook.args),
-        timeout_seconds=min(max(1, hook.timeout_seconds), LONGEST_TIMEOUT),
+        timeout_seconds=min(max(1, hook.timeout_seconds), MAX_TIMEOUT),
         on_failure=hook.on_failure,
         signatures=script.signatures,
         threshold=len(script.signatures),

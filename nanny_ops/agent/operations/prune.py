@@ -6,7 +6,7 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import Finding, Order, Refused, convert_record
 from nanny_ops.machine.verbs import PruneJob
 from nanny_ops.protocol.operation import Kind, Outcome
-from nanny_ops.protocol.prune import LONGEST_TIMEOUT, REASON_CAP, SHORTEST_TIMEOUT, PruneRecord, PruneResult
+from nanny_ops.protocol.prune import MAX_TIMEOUT, MIN_TIMEOUT, REASON_CAP, PruneRecord, PruneResult
 
 
 class Prune(JobOperation[PruneRecord]):
@@ -26,7 +26,7 @@ class Prune(JobOperation[PruneRecord]):
             vmid=vmid,
             guest=guest_of(order),
             snapshots=record.snapshots,
-            timeout_seconds=min(max(SHORTEST_TIMEOUT, record.timeout_seconds), LONGEST_TIMEOUT),
+            timeout_seconds=min(max(MIN_TIMEOUT, record.timeout_seconds), MAX_TIMEOUT),
         )
 
     def result(self, order: Order, finding: Finding) -> PruneResult:

@@ -6,7 +6,7 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import Finding, Order, convert_record
 from nanny_ops.machine.verbs import RebootJob
 from nanny_ops.protocol.operation import Kind
-from nanny_ops.protocol.reboot import LONGEST_TIMEOUT, REASON_CAP, SHORTEST_TIMEOUT, RebootRecord, RebootResult
+from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT, REASON_CAP, RebootRecord, RebootResult
 
 
 class Reboot(JobOperation[RebootRecord]):
@@ -24,7 +24,7 @@ class Reboot(JobOperation[RebootRecord]):
             vmid=vmid_of(order),
             guest=guest_of(order),
             reason=record.reason,
-            timeout_seconds=min(max(SHORTEST_TIMEOUT, record.timeout_seconds), LONGEST_TIMEOUT),
+            timeout_seconds=min(max(MIN_TIMEOUT, record.timeout_seconds), MAX_TIMEOUT),
             keep_quorum=record.keep_quorum,
             force=record.force,
         )

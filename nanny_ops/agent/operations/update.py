@@ -53,7 +53,7 @@ class Update:
         del order
         return TARGET
 
-    async def carry_out(self, order: Order, session: OrderSession) -> Finding:
+    async def execute(self, order: Order, session: OrderSession) -> Finding:
         """Install and start the release, or determine the result of an earlier attempt.
 
         Raises Refused, Withdrawn, Deferred, MachineError.
@@ -67,7 +67,7 @@ class Update:
             async with session.held():
                 return await self._await_result(record, state, session)
         if order.state is State.STARTED or record.status == Status.RUNNING:
-            await _own(order, session)
+            await _check_claim(order, session)
         ready = await self._check(record, state)
         if ready is not None:
             return ready
@@ -80,7 +80,9 @@ class Update:
 
     async def _check(self, record: UpdateRecord, state: UpdateState) -> Finding | None:
         """Refuse an update that may not start; return a finding if there is nothing to do."""
-        forbidden = self._policy.refuses_operation(UPDATE, HOST) or self._policy.mistimed(self._now(), dry_run=False)
+        forbidden = self._policy.refuses_operation(UPDATE, HOST) or self._policy.refuses_time(
+            self._now(), dry_run=False
+        )
         if forbidden or state.owner:
             raise Refused(Outcome.REFUSED, forbidden or state.owner)
         if state.phase is UpdatePhase.TRIAL:
@@ -162,7 +164,7 @@ class Update:
         if finding.outcome is Outcome.ROLLED_BACK:
             await self._machine.do(EndUpdate(order_id=order.id, failed=str(order.record.get("sha256", ""))))
 
-    async def tidy(self, order_id: str) -> None:
+    async def clean_up(self, order_id: str) -> None:
         """Delete the trial's state. Raises MachineError."""
         await self._machine.do(EndUpdate(order_id=order_id))
 
@@ -170,7 +172,7 @@ class Update:
         return self._process.folder / f"release-{record.sha256[:32]}.tar"
 
 
-async def _own(order: Order, session: OrderSession) -> None:
+async def _check_claim(order: Order, session: OrderSession) -> None:
     """Check that an order marked as started was not started by another machine with this identity."""
     if order.state is State.STARTED:
         raise Refused(Outcome.UNKNOWN, "The switch was begun, and nothing on this machine shows what became of it.")

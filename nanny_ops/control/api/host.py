@@ -8,7 +8,7 @@ from pydantic_core import to_json
 from nanny_ops.control.api.page import Listed
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import host as service
-from nanny_ops.protocol.host import MOST, USUAL, HostRow
+from nanny_ops.protocol.host import DEFAULT_LIMIT, MAX_LIMIT, HostRow
 
 router = APIRouter(prefix="/api/hosts", tags=["hosts"])
 LIST_RESPONSES: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow]}}
@@ -18,7 +18,7 @@ LIST_RESPONSES: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow
 async def list_hosts(
     person: AsPerson,
     control: Control,
-    limit: Annotated[int, Query(ge=1, le=MOST, description="Rows per page.")] = USUAL,
+    limit: Annotated[int, Query(ge=1, le=MAX_LIMIT, description="Rows per page.")] = DEFAULT_LIMIT,
     offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
 ) -> Response:
     """List hosts with an agent and their guests, with all known data and the agent that runs their orders.

@@ -15,7 +15,7 @@ from nanny_ops.control.services import order, patch_option, request_key, rollout
 from nanny_ops.control.services import rollout as service
 from nanny_ops.control.services.principal import Person
 from nanny_ops.protocol.rollout import (
-    MOST_RINGS,
+    MAX_RINGS,
     PlanApprovalRequest,
     Rollout,
     RolloutAction,
@@ -55,7 +55,7 @@ class RolloutOrder(RolloutRequest):
 
 
 Ordered = Annotated[RolloutOrder, Body(openapi_examples=EXAMPLES)]
-RingIndex = Annotated[int | None, Query(ge=0, le=MOST_RINGS, description="Index of a ring, from 0")]
+RingIndex = Annotated[int | None, Query(ge=0, le=MAX_RINGS, description="Index of a ring, from 0")]
 
 
 @router.post("/plan", responses=REFUSED)

@@ -22,7 +22,7 @@ from nanny_ops.control.assistant.target_filter import MAX_ROWS
 from nanny_ops.control.store import operation as orders
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall
-from nanny_ops.protocol.investigation import LONGEST_ISSUE
+from nanny_ops.protocol.investigation import MAX_ISSUE
 from nanny_ops.protocol.operation import ENDED
 
 _ORDINALS = {"first": 0, "second": 1, "third": 2, "last": -1}
@@ -68,7 +68,7 @@ class FollowUp:
             or search("{commands}|investigation$", text)
         ):
             return []
-        return [ToolCall(tool="tell_investigation", arguments={**arguments, "text": message[:LONGEST_ISSUE]})]
+        return [ToolCall(tool="tell_investigation", arguments={**arguments, "text": message[:MAX_ISSUE]})]
 
     def repeated(self, clause: Clause) -> list[ToolCall]:
         """Return the last question's calls with what a fragment, such as "and on pve2?", changes."""

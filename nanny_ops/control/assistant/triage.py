@@ -24,7 +24,7 @@ from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
 from nanny_ops.control.assistant.tool import join_first
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, Triage
-from nanny_ops.protocol.investigation import LONGEST_ISSUE
+from nanny_ops.protocol.investigation import MAX_ISSUE
 
 
 def plan_calls(view: FleetView, state: RunState) -> Triage:
@@ -163,7 +163,7 @@ class _Planner:
         if tool == "log_analyzer":
             return {"text": "\n".join(self._state.references.values()) or self._question.partition(": ")[2]}
         investigation_id = None if "targets" in clause.arguments else self._state.memory.investigation_id
-        return dict.fromkeys(("issue", "text"), self._question[:LONGEST_ISSUE]) | {"investigation_id": investigation_id}
+        return dict.fromkeys(("issue", "text"), self._question[:MAX_ISSUE]) | {"investigation_id": investigation_id}
 
 
 def _quoted(words: Sequence[str]) -> str:

@@ -19,7 +19,7 @@ from nanny_ops.control.playbooks import argument
 from nanny_ops.errors import Conflict, NotConfigured, NotFound, ValidationFailed
 from nanny_ops.protocol import text_file
 from nanny_ops.protocol.playbook import Origin, Playbook
-from nanny_ops.protocol.playbook_run import LONGEST
+from nanny_ops.protocol.playbook_run import MAX_TIMEOUT
 from nanny_ops.protocol.token import Scope
 
 #: Packages that must be installed beside the control plane.
@@ -218,8 +218,8 @@ def _described(bare: Playbook, meta: Mapping[str, Any]) -> Playbook:
     if not isinstance(own, Mapping) or own.keys() - META_KEYS:
         raise ValidationFailed(f"nanny_ops: the only allowed keys are {', '.join(sorted(META_KEYS))}.")
     changes, timeout = own.get("changes", True), own.get("timeout_seconds", bare.timeout_seconds)
-    if not isinstance(changes, bool) or not isinstance(timeout, int) or not 0 < timeout <= LONGEST:
-        raise ValidationFailed(f"nanny_ops: 'changes' must be true or false, 'timeout_seconds' 1 to {LONGEST}.")
+    if not isinstance(changes, bool) or not isinstance(timeout, int) or not 0 < timeout <= MAX_TIMEOUT:
+        raise ValidationFailed(f"nanny_ops: 'changes' must be true or false, 'timeout_seconds' 1 to {MAX_TIMEOUT}.")
     options = argument.options(specs)
     scopes = _choice_list(own, "token", get_args(Scope))
     names = [item.name for item in options]

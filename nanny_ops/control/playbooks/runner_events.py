@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from nanny_ops.protocol.playbook_run import HappeningKind, HostState, PlaybookEvent
+from nanny_ops.protocol.playbook_run import HostState, PlaybookEvent, PlaybookEventKind
 from nanny_ops.protocol.redaction import masked
 
 #: Maximum number of records of a run, and of further ones for hosts that failed or were unreachable.
@@ -103,7 +103,7 @@ class RunRecorder:
             self.lines = [*self.lines, line[:MESSAGE]][-LINES:]
 
     def _emit(
-        self, kind: HappeningKind, at: str, data: Mapping[str, Any], *, always: bool = False, **more: Any
+        self, kind: PlaybookEventKind, at: str, data: Mapping[str, Any], *, always: bool = False, **more: Any
     ) -> None:
         bad = more.get("state") in {"failed", "unreachable"}
         if not always and self.emitted >= MAX_EVENTS and not (bad and self.bad < MAX_FAILURE_EVENTS):

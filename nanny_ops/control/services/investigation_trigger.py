@@ -21,7 +21,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import INVESTIGATION
-from nanny_ops.protocol.investigation import LONGEST_ISSUE, InvestigationRequest
+from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_batch import Select
 
@@ -47,7 +47,7 @@ class Trigger:
 def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
     """Return a request for a target such as ``host`` or ``lxc:101``."""
     vmid = "" if target == "host" else target.replace(":", "-")
-    return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:LONGEST_ISSUE])
+    return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:MAX_ISSUE])
 
 
 def open_investigations(tx: Tx, agent_id: str) -> list[Operation]:

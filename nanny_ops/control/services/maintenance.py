@@ -31,7 +31,7 @@ from nanny_ops.control.store.operation import NEVER, Operation
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.maintenance import (
-    MOST_NODES,
+    MAX_NODES,
     Maintenance,
     MaintenanceAction,
     MaintenanceNode,
@@ -226,8 +226,8 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
 
 def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Agent]:
     """Return the agents of the named nodes, each once."""
-    if not 1 <= len(request.nodes) <= MOST_NODES:
-        raise ValidationFailed(f"nodes: name 1 to {MOST_NODES} nodes.", field="nodes")
+    if not 1 <= len(request.nodes) <= MAX_NODES:
+        raise ValidationFailed(f"nodes: name 1 to {MAX_NODES} nodes.", field="nodes")
     named = request.team_id
     teams = [person.team_for("operator", "patch", named)] if named else person.teams_for("operator", "patch")
     known: dict[str, list[Agent]] = {}

@@ -16,7 +16,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.window import START, Calendar
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp
-from nanny_ops.protocol.window import LONGEST, Occurrence, WindowRequest
+from nanny_ops.protocol.window import MAX_DURATION, Occurrence, WindowRequest
 
 #: How far ahead an occurrence is searched; a leap day on a given weekday takes 28 years.
 HORIZON = timedelta(days=30 * 366)
@@ -86,7 +86,7 @@ class Occurrences:
 
     def current(self, now: datetime, *, suppressed: bool = False) -> Span | None:
         """Return the open occurrence, of several the last to start; with ``suppressed`` also one in a blackout."""
-        longest = self._duration or timedelta(seconds=LONGEST)
+        longest = self._duration or timedelta(seconds=MAX_DURATION)
         # A short look back first, since a long window of a frequent rule has thousands of open occurrences.
         for lookbacks in sorted({min(longest, timedelta(minutes=5)), longest}):
             spans = self.after(now - lookbacks) if suppressed else self.allowed_after(now - lookbacks)
@@ -140,7 +140,10 @@ class Occurrences:
         earliest = int(since.timestamp()) * 1_000_000
         for begins, ends, _ in self._events:
             if begins >= earliest:
-                start, length = from_micros(begins), timedelta(microseconds=min(ends - begins, LONGEST * 1_000_000))
+                start, length = (
+                    from_micros(begins),
+                    timedelta(microseconds=min(ends - begins, MAX_DURATION * 1_000_000)),
+                )
                 yield start, start + (self._duration or length), ""
 
     def _parse_rule(self) -> StartRule | None:
@@ -174,7 +177,7 @@ def check(window: WindowRequest, now: datetime) -> None:
     if len(rules) != 1:
         given = f", not {' and '.join(rules)}" if rules else ""
         raise ValidationFailed(f"A window has one start rule{given}; give cron, rrule, at or calendar.", field="cron")
-    if not (0 if window.calendar else 1) <= window.duration_seconds <= LONGEST:
+    if not (0 if window.calendar else 1) <= window.duration_seconds <= MAX_DURATION:
         raise ValidationFailed(
             "duration_seconds: a window needs a length of up to 31 days; write 7200 for two hours.",
             field="duration_seconds",

@@ -22,7 +22,7 @@ from nanny_ops.control.store.schedule import Schedule
 from nanny_ops.control.store.schedule_run import Run
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.operation import Status
-from nanny_ops.protocol.rollout import MOST_TARGETS
+from nanny_ops.protocol.rollout import MAX_TARGETS
 
 
 class Draft(NamedTuple):
@@ -48,7 +48,7 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
     if not targets:
         return
     request, progress = schedule_terms.to_rollout(schedule), rollouts.open_of_schedule(tx, schedule.id)
-    rows = rollouts.target_page(tx, progress.operation_id, MOST_TARGETS, 0)[0] if progress else []
+    rows = rollouts.target_page(tx, progress.operation_id, MAX_TARGETS, 0)[0] if progress else []
     taken = {row.place for row in rows if row.state in {"pending", "running"}}
     fleet = Availability(tx, schedule.team_id, request.service_tags, now)
     estimates = estimate.load(tx, schedule.team_id, request.policy.mode, now)

@@ -19,7 +19,7 @@ from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, Unreached
-from nanny_ops.protocol.patch_order import MOST_HOLDS, HoldScope
+from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 
 #: The request field that names the object, by scope.
 OBJECTS: dict[HoldScope, str] = {"fleet": "", "group": "tag", "host": "agent_id", "guest": "guest_id"}
@@ -59,8 +59,8 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
     for earlier in active:
         if IDENTITY(earlier) == IDENTITY(row):
             return earlier, False
-    if len(active) >= MOST_HOLDS:
-        raise ValidationFailed(f"package: a team can have {MOST_HOLDS} exceptions; remove some first.", field="package")
+    if len(active) >= MAX_HOLDS:
+        raise ValidationFailed(f"package: a team can have {MAX_HOLDS} exceptions; remove some first.", field="package")
     store.add(tx, row)
     _emit(tx, row, "create", now)
     return row, True

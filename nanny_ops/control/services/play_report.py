@@ -16,7 +16,7 @@ from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.play_report import (
-    MOST_LETTERS,
+    MAX_CHARACTERS,
     PlayHost,
     PlayOutcome,
     PlayReport,
@@ -124,9 +124,9 @@ def _instant(name: str, text: str) -> datetime:
 
 def _check_size(tasks: Iterable[PlayTask]) -> None:
     letters = sum(len(task.message) + len(task.diff) for task in tasks)
-    if letters > MOST_LETTERS:
+    if letters > MAX_CHARACTERS:
         raise ValidationFailed(
-            f"tasks: their messages and diffs have {letters} characters, at most {MOST_LETTERS} are allowed. "
+            f"tasks: their messages and diffs have {letters} characters, at most {MAX_CHARACTERS} are allowed. "
             "Shorten or omit diffs, and count omitted tasks in left_out.",
             field="tasks",
         )

@@ -31,7 +31,7 @@ from nanny_ops.protocol.feature import PRUNE
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.prune import (
     DEFAULT_TIMEOUT,
-    MOST_SNAPSHOTS,
+    MAX_SNAPSHOTS,
     Doomed,
     Prune,
     PruneRecord,
@@ -218,7 +218,7 @@ def _orders(
         else:
             removals.setdefault((row.scope, row.vmid), []).append(row)
     orders = [
-        choice.operation(place, snapshots[:MOST_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
+        choice.operation(place, snapshots[:MAX_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
     ]
     return orders, kept
 

@@ -21,7 +21,7 @@ from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
-from nanny_ops.protocol.patch_report import MOST_STEPS, PatchReport, Step
+from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport, Step
 from nanny_ops.protocol.redaction import masked
 from nanny_ops.protocol.watch import STEP
 
@@ -104,7 +104,7 @@ def _emit_rest(
 
 def _step_outcomes(tx: Tx, operation: Operation) -> dict[int, str]:
     """Return the outcome of each step that was logged, by its number."""
-    found = events.of_order(tx, operation.id, 0, 2 * MOST_STEPS, type_=STEP)
+    found = events.of_order(tx, operation.id, 0, 2 * MAX_STEPS, type_=STEP)
     return {event.data["number"]: event.data["outcome"] for event in found}
 
 

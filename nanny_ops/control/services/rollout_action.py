@@ -11,7 +11,7 @@ from nanny_ops.control.store import rollout as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp
-from nanny_ops.protocol.rollout import MOST_TARGETS, Rollout, RolloutAction
+from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction
 
 #: States in which an action has nothing left to do, so that it may be repeated.
 DONE = {
@@ -124,7 +124,7 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
 
 
 def _retry_completed(run: Run, person: Person) -> Rollout:
-    targets, _ = store.target_page(run.tx, run.order.id, MOST_TARGETS, 0)
+    targets, _ = store.target_page(run.tx, run.order.id, MAX_TARGETS, 0)
     places = {target.place for target in targets if target.state in {"failed", "missed"}}
     request = replace(run.request, team_id=run.order.team_id, until="", plan_hash="")
     prepared = rollout.prepare(run.tx, person, request, run.now, lambda place: place in places)

@@ -24,7 +24,7 @@ from nanny_ops.protocol.clock import from_micros, stamp
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
-    MOST_TARGETS,
+    MAX_TARGETS,
     PlannedRing,
     PlannedTarget,
     RolloutPlan,
@@ -89,8 +89,8 @@ def make(
     check(tx, team_id, request)
     chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
-    if len(wanted) > MOST_TARGETS:
-        message = f"{len(wanted)} targets match, and a rollout may have {MOST_TARGETS}; narrow the selection"
+    if len(wanted) > MAX_TARGETS:
+        message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
         raise ValidationFailed(f"select: {message}.", field="select")
     targets, refused = _accepted(tx, team_id, request, wanted, now)
     skipped = [*refused, *chosen.skipped]

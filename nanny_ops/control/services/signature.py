@@ -16,7 +16,7 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.signature import (
     ALGORITHM,
     KEY_SIZE,
-    MOST_KEYS,
+    MAX_KEYS,
     SIGNATURE_SIZE,
     Endorsement,
     Origin,
@@ -101,8 +101,8 @@ def add_key(tx: Tx, person: Person, upload: SigningKeyUpload, now: datetime) -> 
     known = store.get_key(tx, store.row_id(team_id, name))
     if known is not None:
         return known, False
-    if store.count_keys(tx, team_id) >= MOST_KEYS // 2:  # the other half is the control plane's
-        raise Conflict(f"A team has at most {MOST_KEYS // 2} signing keys, retired ones included.")
+    if store.count_keys(tx, team_id) >= MAX_KEYS // 2:  # the other half is the control plane's
+        raise Conflict(f"A team has at most {MAX_KEYS // 2} signing keys, retired ones included.")
     key = Key(
         id=store.row_id(team_id, name),
         key_id=name,

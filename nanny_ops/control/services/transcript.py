@@ -14,7 +14,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp
 from nanny_ops.protocol.diagnosis import Scope, StepResults
-from nanny_ops.protocol.investigation import LONGEST_ISSUE, InvestigationStep
+from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationStep
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.watch import STEP
 
@@ -106,8 +106,8 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
     """Store an operator's hint, once. Raises Conflict if rules and models would not read that much."""
     if note in transcript.notes:
         return
-    if len(transcript.question) + len(note) >= LONGEST_ISSUE:
-        raise Conflict(f"A problem and its hints may have {LONGEST_ISSUE} characters; shorten the hint.")
+    if len(transcript.question) + len(note) >= MAX_ISSUE:
+        raise Conflict(f"A problem and its hints may have {MAX_ISSUE} characters; shorten the hint.")
     transcript.notes.append(note)
     events.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
 

@@ -19,7 +19,7 @@ from nanny_ops.errors import NannyError, ValidationFailed
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.text_file import decode_ical
-from nanny_ops.protocol.window import LARGEST_CALENDAR, LONGEST, CalendarSource, WindowRequest
+from nanny_ops.protocol.window import MAX_CALENDAR, MAX_DURATION, CalendarSource, WindowRequest
 
 #: How far ahead events are expanded, and after which time that is repeated.
 HORIZON, EXPAND_INTERVAL = timedelta(days=3 * 366), timedelta(days=30)
@@ -87,11 +87,11 @@ async def _resolve(source: CalendarSource, stored: Sequence[Calendar], now: date
 
 
 async def _fetch(url: str) -> str:
-    return decode_ical(await outbound.fetch(url, cap=LARGEST_CALENDAR))
+    return decode_ical(await outbound.fetch(url, cap=MAX_CALENDAR))
 
 
 async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar:
-    since, until = micros(now - timedelta(seconds=LONGEST)), micros(now + HORIZON)
+    since, until = micros(now - timedelta(seconds=MAX_DURATION)), micros(now + HORIZON)
     request = json.dumps([calendar.content, calendar.summary, local_time.find_zone(time_zone).key, since, until])
     argv = [sys.executable, "-P", "-Wignore", "-m", "nanny_ops.control.services.ical_reader"]
     read = partial(run, argv, timeout=DEADLINE, stdin=request.encode())

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import BinaryIO, Literal
 
 from nanny_ops.errors import Conflict, Unavailable
-from nanny_ops.protocol.redaction import LONGEST_LINE, Redactor, masked
+from nanny_ops.protocol.redaction import MAX_LINE, Redactor, masked
 
 Stream = Literal["stdout", "stderr"]
 STREAMS: tuple[Stream, ...] = ("stdout", "stderr")
@@ -183,7 +183,7 @@ class Outputs:
         with self._part(operation_id, stream).open("rb") as file:
             size = file.seek(0, os.SEEK_END)
             start, begun = _line_before(file, size)
-            return start if len(begun) < LONGEST_LINE else size - LONGEST_LINE
+            return start if len(begun) < MAX_LINE else size - MAX_LINE
 
     def _part(self, operation_id: str, stream: Stream) -> Path:
         return self._root / operation_id / f"{stream}.part"
@@ -215,7 +215,7 @@ def _sync(directory: Path) -> None:
 
 def _line_before(file: BinaryIO, place: int) -> tuple[int, bytes]:
     """Return the start of the line that contains an offset, and its bytes up to that offset."""
-    start = max(0, place - LONGEST_LINE)
+    start = max(0, place - MAX_LINE)
     file.seek(start)
     before = file.read(place - start)
     cut = before.rfind(b"\n") + 1

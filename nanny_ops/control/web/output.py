@@ -17,7 +17,7 @@ from nanny_ops.control.store.output import STREAMS, Stream
 from nanny_ops.control.web.page import Visit
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.patch_report import MOST_STEPS
+from nanny_ops.protocol.patch_report import MAX_STEPS
 from nanny_ops.protocol.progress import FOR_PROGRAMS, Meter, planned
 from nanny_ops.protocol.watch import STEP
 
@@ -48,7 +48,7 @@ class Progress:
 
 async def read_progress(visit: Visit, order: Operation) -> Progress:
     """Return the progress of a patch; outputs need the same rights as in the API, and reading them is audited."""
-    logged = await visit.control.database.read(lambda tx: events.of_order(tx, order.id, 0, 2 * MOST_STEPS, type_=STEP))
+    logged = await visit.control.database.read(lambda tx: events.of_order(tx, order.id, 0, 2 * MAX_STEPS, type_=STEP))
     steps = list({event.data["number"]: event.data for event in logged}.values())
     progress = Progress(order.id, order.status in OPEN, Meter(planned(patch.to_response(order))), steps)
     for step in steps:

@@ -95,8 +95,8 @@ class _Scan:
         self.given.add(name)
         choices, written = self._types[name], self._entry.replace.get(name, name)
         value = Word(attached) if attached is not None else self._rest[0] if self._rest else None
-        found = match_type(choices.removesuffix("?"), value.text) if choices and value else None
-        if value is None or found is None:
+        matched = match_type(choices.removesuffix("?"), value.text) if choices and value else None
+        if value is None or matched is None:
             if choices and (attached is not None or not choices.endswith("?")):
                 expected = TYPES[choices][1] if choices in TYPES else choices
                 raise self._refusal(f"The option {name} of {self._entry.program} takes {expected}.")
@@ -106,8 +106,8 @@ class _Scan:
             self._rest.popleft()
         if written.startswith("--") and choices.endswith("?"):  # as a separate word, it would be an operand
             self.words.append(Word(f"{written}={value.text}"))
-        elif attached is None or found in _SEPARATE or written != name:
-            self.words += [Word(written), Word(value.text, type=found)]
+        elif attached is None or matched in _SEPARATE or written != name:
+            self.words += [Word(written), Word(value.text, type=matched)]
         else:
             self.words.append(Word(written + separator + attached))
 
@@ -119,10 +119,10 @@ def _typed_operands(entry: Entry, operands: Sequence[Word], progress: int) -> li
     for form in entry.operands:
         if (typed := _match_form(form.split(), operands)) is not None:
             return typed
-    shown = " ".join(word.text for word in operands)[:120]
+    excerpt = " ".join(word.text for word in operands)[:120]
     used = dict.fromkeys(re.findall(r"\b[A-Z]+\b", " ".join(entry.operands)))
     legend = "".join(f" {name} is {TYPES[name][1]}." for name in used if name in TYPES)
-    problem = f"is not permitted with '{shown}'" if operands else "needs an operand"
+    problem = f"is not permitted with '{excerpt}'" if operands else "needs an operand"
     raise CommandRefused(f"{entry.program} {problem}.{legend}", progress=progress)
 
 
@@ -132,10 +132,10 @@ def _match_form(items: Sequence[str], operands: Sequence[Word]) -> list[Word] | 
     for item in items:
         start = len(typed)
         for word in operands[start : None if item[-1] in "*+" else start + 1]:
-            found = match_type(item.rstrip("?*+"), word.text)
-            if found is None:
+            matched = match_type(item.rstrip("?*+"), word.text)
+            if matched is None:
                 break
-            typed.append(Word(word.text, word.glob and found in PATH_TYPES, found))
+            typed.append(Word(word.text, word.glob and matched in PATH_TYPES, matched))
         if len(typed) == start and item[-1] not in "?*":
             return None
     return typed if len(typed) == len(operands) else None

@@ -75,8 +75,8 @@ def _check_size(calls: list[Call]) -> None:
 
 def _expand_braces(word: str) -> list[str]:
     """Expand the first list in a path such as ``/proc/{stat,uptime}``."""
-    found = _BRACES.fullmatch(word)
-    return [found[1] + choice + found[3] for choice in found[2].split(",")] if found else [word]
+    match = _BRACES.fullmatch(word)
+    return [match[1] + choice + match[3] for choice in match[2].split(",")] if match else [word]
 
 
 def _unquote(word: str) -> Word:

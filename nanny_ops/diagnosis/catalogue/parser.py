@@ -124,15 +124,15 @@ def _candidates(call: Call, scope: Scope, on_node: bool) -> list[Entry]:
         hint = _permitted(entries()[similar[0]]) if similar else "A change can be proposed in the plan."
         raise CommandRefused(f"'{program[:60]}' is not in the catalogue of read-only commands. {hint}")
     places = {"both", "node"} if on_node else {"both", "target"}
-    found = [entry for entry in entries()[program] if scope.type == "node" or entry.runs in places]
-    if not found:
+    candidates = [entry for entry in entries()[program] if scope.type == "node" or entry.runs in places]
+    if not candidates:
         place = "on the node of" if on_node else "in"
         raise CommandRefused(f"{program} does not run {place} guest {scope.vmid}; investigate the node instead.")
     if call.operator == "|":
-        found = [entry for entry in found if entry.filter]
-        if not found:
+        candidates = [entry for entry in candidates if entry.filter]
+        if not candidates:
             raise CommandRefused(f"{program} cannot read from a pipe; filters such as grep, sort and head can.")
-    return found
+    return candidates
 
 
 def _permitted(group: Sequence[Entry]) -> str:

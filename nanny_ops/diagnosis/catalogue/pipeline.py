@@ -82,8 +82,8 @@ class Pipeline:
     def open_ended_paths(self) -> list[str]:
         """Return the wildcards and directories through which it reads files other than logs and kernel counters."""
         words = [word for stage in self.stages for word in stage.words]
-        found = [word.text for word in words if word.type == "TREE" or (word.type == "FILE" and word.glob)]
-        return [path for path in found if not f"{path}/".startswith(_OPEN_DIRECTORIES)]
+        paths = [word.text for word in words if word.type == "TREE" or (word.type == "FILE" and word.glob)]
+        return [path for path in paths if not f"{path}/".startswith(_OPEN_DIRECTORIES)]
 
     def _values(self, *types: str) -> list[str]:
         return [word.text for stage in self.stages for word in stage.words if word.type in types]

@@ -48,9 +48,9 @@ class FailedConnection:
 
 def failed_connections(survey: Survey) -> Iterator[FailedConnection]:
     """Measure the servers in logged errors, then those that leave attempts unanswered in two steps."""
-    complaints, attempts = _complaints(survey), _attempts(survey)
-    hosts = survey.run("cat /etc/hosts").lines if complaints else []
-    for (host, port), lines in complaints.items():
+    logged_errors, attempts = _logged_errors(survey), _attempts(survey)
+    hosts = survey.run("cat /etc/hosts").lines if logged_errors else []
+    for (host, port), lines in logged_errors.items():
         entry = next((line for line in hosts if host in line.partition("#")[0].split()), "")
         address = entry.split()[0] if entry else host
         unit = _unit_of(survey, lines[0])
@@ -75,11 +75,11 @@ def server_in(text: str) -> tuple[str, int] | None:
     text = _NOT_THE_SERVER.sub(" ", text)
     if path := extract(r"(/(?:var/)?run/[\w./-]*(?:\.sock|\.socket|\.s\.PGSQL\.\d+))", text):
         return path.removeprefix("/var"), 0
-    found = [(host.strip("[]"), int(port)) for host, port in _ENDPOINT.findall(text) if int(port) < 65536]
-    return found[-1] if found else None
+    endpoints = [(host.strip("[]"), int(port)) for host, port in _ENDPOINT.findall(text) if int(port) < 65536]
+    return endpoints[-1] if endpoints else None
 
 
-def _complaints(survey: Survey) -> dict[tuple[str, int], list[LogLine]]:
+def _logged_errors(survey: Survey) -> dict[tuple[str, int], list[LogLine]]:
     """Return the messages by server, the latest first."""
     journal = survey.run(f"{JOURNAL} --since=-10min -n 3000 | grep -a -i -E '{_FAILED}' | tail -n 60 | cut -c 1-400")
     lines = [line for line in logged(survey, _FAILED) if line.source.startswith("/")]
@@ -98,11 +98,11 @@ def _attempts(survey: Survey) -> dict[tuple[str, int], list[str]]:
     if not earlier:
         return {}
     output = survey.run("grep -s -h -E ':[0-9A-F]{4} 02 ' /proc/net/tcp /proc/net/tcp6 | head -n 100")
-    found: dict[tuple[str, int], list[str]] = {}
+    attempts: dict[tuple[str, int], list[str]] = {}
     for host, port, inode in output.findall(r"^ *\d+: \S+ (\w+):(\w+) 02(?: +\S+){5} +(\d+)"):
         if (server := (sockets.address_of(host), int(port, 16))) in earlier:
-            found.setdefault(server, []).append(inode)
-    return dict(list(found.items())[:MAX_PEERS])
+            attempts.setdefault(server, []).append(inode)
+    return dict(list(attempts.items())[:MAX_PEERS])
 
 
 def _unit_of(survey: Survey, line: LogLine) -> str:

@@ -69,7 +69,7 @@ def certificate_names(survey: Survey) -> Iterator[CertificateName]:
         for port, socket in list(sockets.items())[:MAX_PORTS]
     }
     for name in wanted:
-        served = {port: _names(output) for (asked, port), output in outputs.items() if asked == name}
+        served = {port: _names(output) for (queried, port), output in outputs.items() if queried == name}
         for port in [port for port in served if served[port]][:1]:
             matches = any({name, f"*.{name.partition('.')[2]}"} & set(names) for names in served.values())
             yield CertificateName(name=name, names=", ".join(served[port]), port=port, matches=matches)

@@ -37,16 +37,16 @@ def directories(survey: Survey) -> dict[str, str]:
         raise Unchecked("the container is not running")
     entries = survey.run(f"cat /proc/{int(pid)}/cgroup", "node").require().findall(r"^\d+:([^:]*):(/.*)$")
     hybrid = any(names and not names.startswith("name=") for names, _ in entries)
-    found: dict[str, str] = {}
+    directories: dict[str, str] = {}
     for names, path in entries:
         # Limits are set on the container's own group; its init lives further down.
         own = extract(rf"^(.*?/lxc/{survey.scope.vmid})(?:/|$)|^(.*/lxc\.payload\.[^/]+)", path)
         hierarchy = f"/{names or 'unified'}" if hybrid else ""
         if _PLAIN.fullmatch(own):
-            found |= dict.fromkeys(names.split(","), ROOT + hierarchy + own)
-    if not found:
+            directories |= dict.fromkeys(names.split(","), ROOT + hierarchy + own)
+    if not directories:
         raise Unchecked("the container's control group was not found")
-    return found
+    return directories
 
 
 def _path(survey: Survey, name: str, depth: int = 0) -> str:

@@ -70,10 +70,10 @@ def suspects(survey: Survey) -> list[Unit]:
         idle = is_stopped(unit) or is_starting(unit)
         return is_named(survey, unit["Id"]), is_failing(unit), int(unit.get("NRestarts") or 0), idle
 
-    found = sorted((unit for unit in units(survey) if any(order(unit))), key=order, reverse=True)[:MAX_SUSPECTS]
-    for unit in found:
+    candidates = sorted((unit for unit in units(survey) if any(order(unit))), key=order, reverse=True)[:MAX_SUSPECTS]
+    for unit in candidates:
         unit_journal(survey, unit["Id"])
-    return found
+    return candidates
 
 
 def failure_reason(lines: list[LogLine]) -> str:

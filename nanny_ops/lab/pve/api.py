@@ -75,8 +75,8 @@ class Api:
         if isinstance(answer, Raw):
             return Reply(200, "OK", answer.content, answer.content_type, headers=answer.headers)
         body = answer if isinstance(answer, Body) else Body(answer)
-        found = {"data": body.data, **body.beside} | ({"success": 1} if extjs else {})
-        return Reply(200, "OK", json.dumps(found).encode())
+        payload = {"data": body.data, **body.beside} | ({"success": 1} if extjs else {})
+        return Reply(200, "OK", json.dumps(payload).encode())
 
     def _refuse(self, request: Request, refusal: Refusal, *, extjs: bool) -> Reply:
         delay = self.refusal_delay if refusal.delay is True else float(refusal.delay) * self.patience
@@ -92,26 +92,26 @@ class Api:
         if request.method not in METHODS:
             raise Refusal(501, f"method '{request.method}' not available")
         path = _within(split.path)
-        found = self.table.find(request.method, path)
-        world = found is not None and found.described.permission == WORLD
-        who = "" if world else self.login.identify(request.method, request.headers, self.clock())
+        match = self.table.find(request.method, path)
+        world = match is not None and match.described.permission == WORLD
+        userid = "" if world else self.login.identify(request.method, request.headers, self.clock())
         kind = request.headers.get("content-type", "")
         given = request_parameters.parameters(split.query, kind, request.body, self.cluster.release)
-        if found is None:
+        if match is None:
             raise not_implemented(request.method, path)
-        return self._carry_out(answering, found.described, who, {**given, **found.parts})
+        return self._execute(answering, match.described, userid, {**given, **match.parts})
 
-    def _carry_out(self, answering: str, described: Described, who: str, given: dict[str, Value]) -> Any:
-        caller = Caller(self.access, who, self.cluster.pool_of())
+    def _execute(self, answering: str, described: Described, userid: str, given: dict[str, Value]) -> Any:
+        caller = Caller(self.access, userid, self.cluster.pool_of())
         permission.check(described.permission, caller, given)
-        self._reach(answering, described, str(given.get(described.proxyto, answering)))
+        self._check_reachable(answering, described, str(given.get(described.proxyto, answering)))
         accepted = verify(described.parameters, given, self.access.known_privileges)
         if accepted.get("node") == "localhost":
             accepted["node"] = answering
         function = self.routes.get(f"{described.method} {described.path}") or self._index(described)
         return function(self, Call(described, caller, accepted, answering, self.clock()))
 
-    def _reach(self, answering: str, described: Described, name: str) -> None:
+    def _check_reachable(self, answering: str, described: Described, name: str) -> None:
         """Raise Refusal unless the node that does the work can be reached by the one that answers."""
         name = answering if name == "localhost" else name
         node = self.cluster.nodes.get(name)
@@ -121,11 +121,11 @@ class Api:
                 f"hostname lookup '{name}' failed - failed to get address info for: {name}: "
                 "Temporary failure in name resolution",
             )
-        why, seconds = node.trouble() if name != answering else ("", 0.0)
-        if not why and described.protected and "pvedaemon" in node.stopped:
-            why = "Connection refused"
-        if why:
-            raise Refusal(595, why, delay=seconds)
+        reason, seconds = node.trouble() if name != answering else ("", 0.0)
+        if not reason and described.protected and "pvedaemon" in node.stopped:
+            reason = "Connection refused"
+        if reason:
+            raise Refusal(595, reason, delay=seconds)
 
     def _index(self, described: Described) -> "Handler":
         """Return what answers a directory of the API with its children. Raises Refusal 501 where there is no call."""

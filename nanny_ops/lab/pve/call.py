@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any
 
-from nanny_ops.lab.pve.refusal import wrong_parameters
+from nanny_ops.lab.pve.refusal import invalid_parameters
 from nanny_ops.lab.pve.schema.parameter import Value
 from nanny_ops.lab.pve.schema.table import Described
 from nanny_ops.lab.pve.state.access import Caller
@@ -56,9 +56,9 @@ class Call:
         value = self.given.get(name, [])
         return value if isinstance(value, list) else [value]
 
-    def wrong(self, **errors: str) -> Exception:
+    def parameter_error(self, **errors: str) -> Exception:
         """Return the error for parameters that pass the schema but are invalid for this call."""
-        return wrong_parameters(errors)
+        return invalid_parameters(errors)
 
 
 @dataclass(frozen=True)

@@ -50,9 +50,9 @@ def _section(conf: Mapping[str, Any]) -> str:
 
 
 def _waiting(pending: Mapping[str, Any]) -> str:
-    doomed = sorted(key for key, value in pending.items() if value is None)
+    deleted = sorted(key for key, value in pending.items() if value is None)
     fresh = {key: value for key, value in pending.items() if value is not None}
-    return (f"delete: {','.join(doomed)}\n" if doomed else "") + _section(fresh)
+    return (f"delete: {','.join(deleted)}\n" if deleted else "") + _section(fresh)
 
 
 @dataclass(frozen=True)

@@ -18,11 +18,11 @@ from nanny_ops.lab.pve.server import Answer, Reply, Request
 _API = re.compile(r"/api2/(?:json|extjs)")
 _EVERYTHING = 1 << 62
 #: Transforms a response.
-Bend = Callable[[Reply], Reply]
+Interceptor = Callable[[Reply], Reply]
 
 
 @dataclass(frozen=True)
-class Ask:
+class FaultRequest:
     """One request as faults see it: which node's port took it, and for which call."""
 
     answering: str
@@ -34,8 +34,8 @@ class Ask:
 class Fault:
     """One fault: ``bend`` transforms responses to requests that match ``when``; ``left`` times, None for ever."""
 
-    bend: Bend
-    when: Callable[[Ask], bool]
+    bend: Interceptor
+    when: Callable[[FaultRequest], bool]
     left: int | None = None
 
 
@@ -70,12 +70,12 @@ class Faults:
 
         return bent
 
-    def _take(self, ask: Ask) -> list[Fault]:
+    def _take(self, ask: FaultRequest) -> list[Fault]:
         with self._lock:
-            found = [fault for fault in self._all if fault.left != 0 and fault.when(ask)]
-            for fault in found:
+            matching = [fault for fault in self._all if fault.left != 0 and fault.when(ask)]
+            for fault in matching:
                 fault.left = None if fault.left is None else fault.left - 1
-            return found
+            return matching
 
 
 @dataclass(frozen=True)
@@ -125,17 +125,17 @@ def dead(reply: Reply) -> Reply:
     return replace(reply, withheld=_EVERYTHING)
 
 
-def on(path: str) -> Callable[[Ask], bool]:
+def on(path: str) -> Callable[[FaultRequest], bool]:
     """Return the condition that a path, without the query, matches a pattern from its beginning to its end."""
     pattern = re.compile(path)
     return lambda ask: pattern.fullmatch(ask.path) is not None
 
 
-def at(node: str) -> Callable[[Ask], bool]:
+def at(node: str) -> Callable[[FaultRequest], bool]:
     """Return the condition that a request came to a node's own port."""
     return lambda ask: ask.answering == node
 
 
-def _ask(node: str, request: Request) -> Ask:
+def _ask(node: str, request: Request) -> FaultRequest:
     path = _API.sub("", request.target.partition("?")[0], count=1)
-    return Ask(node, request.method, unquote(path))
+    return FaultRequest(node, request.method, unquote(path))

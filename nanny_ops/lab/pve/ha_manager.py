@@ -35,7 +35,7 @@ class Manager:
 
     def run(self) -> None:
         """Start managing the guests in the background."""
-        self._thread = threading.Thread(target=self._go_on, name="lab-ha", daemon=True)
+        self._thread = threading.Thread(target=self._advance, name="lab-ha", daemon=True)
         self._thread.start()
 
     def close(self) -> None:
@@ -44,7 +44,7 @@ class Manager:
         if self._thread is not None:
             self._thread.join(10)
 
-    def _go_on(self) -> None:
+    def _advance(self) -> None:
         while not self._closed.is_set():
             self.api.tasks.pace.wait(ROUND, self._closed)
             if self.api.cluster.quorate and not self._closed.is_set():
@@ -56,7 +56,7 @@ class Manager:
             resource = self.api.cluster.ha[sid]
             guest = self.api.cluster.guests.get(resource.vmid)
             if guest is not None and resource.managed and not self._relocate(resource, guest):
-                state = self._carry_out(resource, guest)
+                state = self._execute(resource, guest)
                 self._decide(sid, state)
 
     def _relocate(self, resource: HaResource, guest: Guest) -> bool:
@@ -81,7 +81,7 @@ class Manager:
             cluster.ha[resource.sid] = replace(resource, state=state, target=target, maintenance_node=home)
         return bool(target)
 
-    def _carry_out(self, resource: HaResource, guest: Guest) -> str:
+    def _execute(self, resource: HaResource, guest: Guest) -> str:
         """Do what belongs to a resource's state and return the state after it."""
         running = self.api.cluster.power.read(guest).running
         if resource.state == "started" and not running:

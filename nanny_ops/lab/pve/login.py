@@ -12,7 +12,7 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.access import Access
 
 #: Seconds that a ticket is valid.
-TICKET_LIFE = 7200
+TICKET_LIFETIME = 7200
 _COOKIE = re.compile(r"PVEAuthCookie=([^;]+)")
 
 
@@ -34,7 +34,7 @@ class Login:
         user = self.holder(unquote(cookie[1]), now)
         if user is None:
             raise Refusal(401, "Authentication failed!", delay=True)
-        if method != "GET" and not self._csrf_fits(headers.get("csrfpreventiontoken", ""), user):
+        if method != "GET" and not self._check_csrf(headers.get("csrfpreventiontoken", ""), user):
             raise Refusal(401, "Permission denied - invalid csrf token", delay=True)
         return user
 
@@ -50,7 +50,7 @@ class Login:
         user = self.access.users.get(userid)
         return user is not None and user.enabled and not 0 < user.expire <= now
 
-    def password_fits(self, userid: str, password: str, now: float) -> bool:
+    def check_password(self, userid: str, password: str, now: float) -> bool:
         """Return whether a user may log in with a password, or with a ticket in its place."""
         user = self.access.users.get(userid)
         if user is None or not self._may_log_in(userid, now):
@@ -75,10 +75,10 @@ class Login:
         parts = head.split(":")
         if len(parts) != 3 or not hmac.compare_digest(self._sign(head).encode(), signature.encode()):
             return None
-        fresh = now - TICKET_LIFE <= int(parts[2], 16) <= now + 300
+        fresh = now - TICKET_LIFETIME <= int(parts[2], 16) <= now + 300
         return parts[1] if fresh and self._may_log_in(parts[1], now) else None
 
-    def _csrf_fits(self, token: str, userid: str) -> bool:
+    def _check_csrf(self, token: str, userid: str) -> bool:
         head, _, signature = token.partition(":")
         return hmac.compare_digest(self._sign(f"{head}:{userid}").encode(), signature.encode())
 

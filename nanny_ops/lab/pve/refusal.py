@@ -28,8 +28,8 @@ class Refusal(Exception):
             return None
         if self.status in {424, 501}:  # the only ones whose message has no trailing newline
             return {"data": None, "message": self.text}
-        found: dict[str, Any] = {"data": None, "message": self.text + "\n"}
-        return found | ({"errors": dict(self.errors)} if self.errors is not None else {})
+        payload: dict[str, Any] = {"data": None, "message": self.text + "\n"}
+        return payload | ({"errors": dict(self.errors)} if self.errors is not None else {})
 
 
 class Unreadable(Refusal):
@@ -53,7 +53,7 @@ class PasswordWrong(Refusal):
         return {"data": None, "message": self.text + "\n"}
 
 
-def wrong_parameters(errors: Mapping[str, str]) -> Refusal:
+def invalid_parameters(errors: Mapping[str, str]) -> Refusal:
     """Return the refusal of parameters, each with its own sentence."""
     return Refusal(400, "Parameter verification failed.", errors=errors)
 

@@ -15,36 +15,36 @@ _LINES = {"8.4": 917, "9.2": 934}
 
 def parameters(query: str, content_type: str, body: bytes, release: str) -> dict[str, Value]:
     """Return what was given, texts or lists of texts where a name came twice. Raises Unreadable."""
-    found = _pairs(query)
+    values = _pairs(query)
     if not body:
-        return found
+        return values
     kind = content_type.partition(";")[0].strip()
     if kind == "application/json":
-        return found | _json(
+        return values | _json(
             body.decode("utf-8", "replace"), f"/usr/share/perl5/PVE/APIServer/AnyEvent.pm line {_LINES[release]}."
         )
     if kind in {FORM, ""}:
-        return found | _pairs(body.decode("utf-8", "replace"))
+        return values | _pairs(body.decode("utf-8", "replace"))
     text = f"upload 'Content-Type '{kind}' not implemented"
     raise Unreadable(506, text, text)
 
 
 def _pairs(text: str) -> dict[str, Value]:
-    found: dict[str, Value] = {}
+    values: dict[str, Value] = {}
     for name, value in parse_qsl(text, keep_blank_values=True):
-        known = found.get(name)
+        known = values.get(name)
         if known is None:
-            found[name] = value
+            values[name] = value
         else:
-            found[name] = [*known, value] if isinstance(known, list) else [known, value]
-    return found
+            values[name] = [*known, value] if isinstance(known, list) else [known, value]
+    return values
 
 
 def _json(text: str, where: str) -> dict[str, Value]:
     try:
         data = json.loads(text)
     except json.JSONDecodeError as error:
-        sentence = _complaint(text, error, where)
+        sentence = _error_message(text, error, where)
         raise Unreadable(500, sentence, sentence + "\n") from error
     if not isinstance(data, dict):
         sentence = f"Not a HASH reference at {where}"
@@ -52,7 +52,7 @@ def _json(text: str, where: str) -> dict[str, Value]:
     return {str(name): _value(value) for name, value in data.items() if value is not None}
 
 
-def _complaint(text: str, error: json.JSONDecodeError, where: str) -> str:
+def _error_message(text: str, error: json.JSONDecodeError, where: str) -> str:
     """Return the message of Perl's parser; only its two most common ones are imitated."""
     rest = text[error.pos :]
     near = f'at character offset {error.pos} (before "{rest[:20]}") at {where}'

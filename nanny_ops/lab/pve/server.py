@@ -14,7 +14,7 @@ SERVER = "pve-api-daemon/3.0"
 #: Maximum bytes of a request's body.
 BODY_CAP = 1 << 20
 #: Seconds that an idle connection is kept, and that a request may take to arrive.
-PATIENCE = 30.0
+IDLE_TIMEOUT = 30.0
 READ = 65536
 #: Threads that answer; a call to LXC blocks its thread for some milliseconds.
 THREADS = 8
@@ -77,16 +77,16 @@ class Server:
         if self._running is None:
             raise RuntimeError("start the server first")
         opening = self._open_listener(_Listener(answer, context), address)
-        return asyncio.run_coroutine_threadsafe(opening, self._running[0]).result(PATIENCE)
+        return asyncio.run_coroutine_threadsafe(opening, self._running[0]).result(IDLE_TIMEOUT)
 
     def close(self) -> None:
         """Stop listening, drop connections, end the threads; safe to call twice."""
         if self._running is not None:
             loop, thread = self._running
             self._running = None
-            asyncio.run_coroutine_threadsafe(self._close(), loop).result(PATIENCE)
+            asyncio.run_coroutine_threadsafe(self._close(), loop).result(IDLE_TIMEOUT)
             loop.call_soon_threadsafe(loop.stop)
-            thread.join(PATIENCE)
+            thread.join(IDLE_TIMEOUT)
             loop.close()
         self._threads.shutdown(wait=True, cancel_futures=True)
 
@@ -116,7 +116,7 @@ class Server:
             writer.transport.abort()
             return
         try:
-            await self._converse(listener.answer, reader, writer)
+            await self._handle_connection(listener.answer, reader, writer)
         except (OSError, h11.RemoteProtocolError, TimeoutError):
             pass  # the peer disconnected or broke the protocol; it cannot be answered
         except asyncio.CancelledError:
@@ -132,7 +132,9 @@ class Server:
             except asyncio.CancelledError:
                 connection.abort()
 
-    async def _converse(self, answer: Answer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _handle_connection(
+        self, answer: Answer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         connection = h11.Connection(h11.SERVER)
         while True:
             request = await _next_request(connection, reader)
@@ -154,7 +156,7 @@ class Server:
 async def _next_request(connection: h11.Connection, reader: asyncio.StreamReader) -> Request | None:
     head: h11.Request | None = None
     body = bytearray()
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(IDLE_TIMEOUT):
         while True:
             event = connection.next_event()
             if event is h11.NEED_DATA:

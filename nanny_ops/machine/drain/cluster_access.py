@@ -13,7 +13,7 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.row import Row, Rows
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.package_list import plain
 
 #: Seconds for a program that starts no task, and between two requests while waiting.
@@ -26,7 +26,7 @@ class ClusterAccess:
 
     api: Api
     environ: Mapping[str, str]
-    run: Callable[..., Done] = run
+    run: Callable[..., ProcessResult] = run
     pace: Pace = PACE
 
     @cached_property
@@ -55,7 +55,7 @@ class ClusterAccess:
     def root(self, seconds: float = TIMEOUT) -> Api:
         """Return the API as root; a call returns when its task has ended, or fails after ``seconds``."""
 
-        def limited(argv: Sequence[str], **options: Any) -> Done:
+        def limited(argv: Sequence[str], **options: Any) -> ProcessResult:
             return self.run(argv, **{**options, "timeout": seconds})
 
         return Pvesh(limited, self.environ)

@@ -18,7 +18,7 @@ from nanny_ops.protocol.drain import DrainSpec, GuestMove
 
 FLAG = "cluster/ceph/flags/noout"
 #: Seconds without a migration after which the HA manager is not expected to begin one; it decides every ten.
-HA_PATIENCE = 60.0
+HA_TIMEOUT = 60.0
 
 
 class Evacuation:
@@ -48,8 +48,8 @@ class Evacuation:
         """Set noout and move the guests away, until the first failure. Raises MachineError, OSError."""
         cluster, ledger = self._cluster, self._ledger
         rows = cluster.api.get("cluster/resources", type="vm")
-        here = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}
-        ledger.add(*(f"{HOME}{vmid}" for vmid in here.intersection(self._spec.guests)))
+        local_vmids = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}
+        ledger.add(*(f"{HOME}{vmid}" for vmid in local_vmids.intersection(self._spec.guests)))
         if ceph_status(cluster) is not None and not cluster.api.get(FLAG):
             ledger.add(NOOUT)
             cluster.root().put(FLAG, value=1)
@@ -136,7 +136,7 @@ class Evacuation:
             status = self._ha()
             moving = any(row["state"] != ha.FAILED for row in status.busy)
             last_move, done = tick() if moving else last_move, reached(status) and not moving
-            return done or self.cancelled or tick() - last_move > HA_PATIENCE
+            return done or self.cancelled or tick() - last_move > HA_TIMEOUT
 
         self._cluster.wait(over, self._migrator.seconds_left)
         return done

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from nanny_ops.errors import MachineError, NoQuorum, ProxmoxError
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.proxmox.row import ODD, Row, not_understood
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row, describe_unexpected
 from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
 
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
@@ -29,8 +29,8 @@ def read_gate(cluster: ClusterAccess, name: GateName) -> Gate:
         return gate(name, list(_GATES[name](cluster)))
     except MachineError as error:
         return gate(name, [error.message], "unknown")
-    except ODD as error:
-        return gate(name, [not_understood(name, error)], "unknown")
+    except PARSE_ERRORS as error:
+        return gate(name, [describe_unexpected(name, error)], "unknown")
 
 
 def ceph_status(cluster: ClusterAccess) -> Row | None:
@@ -98,8 +98,8 @@ def _tasks(cluster: ClusterAccess) -> Iterator[str]:
     for node in cluster.online:
         for task in cluster.api.get(f"nodes/{node}/tasks", source="active", limit=1000):
             if not task.get("endtime") and _TASKS.fullmatch(task["type"]):
-                what = "A backup" if task["type"] == "vzdump" else f"The task {task['type']}"
-                yield f"{what} is running on {node}."
+                label = "A backup" if task["type"] == "vzdump" else f"The task {task['type']}"
+                yield f"{label} is running on {node}."
 
 
 def _services(cluster: ClusterAccess) -> Iterator[str]:
@@ -134,7 +134,7 @@ def read_votes(cluster: ClusterAccess) -> Votes | None:
     if cluster.standalone:
         return None
     text = cluster.output("pvecm", "status", accept=(0, 2))
-    found, own = {name: int(value) for name, value in _VOTES.findall(text)}, _OWN_VOTES.search(text)
-    if len(found) != 3 or own is None:
+    votes, own = {name: int(value) for name, value in _VOTES.findall(text)}, _OWN_VOTES.search(text)
+    if len(votes) != 3 or own is None:
         raise ProxmoxError("'pvecm status' shows no votes; is corosync running?")
-    return Votes(expected=found["Expected votes"], total=found["Total votes"], needed=found["Quorum"], own=int(own[1]))
+    return Votes(expected=votes["Expected votes"], total=votes["Total votes"], needed=votes["Quorum"], own=int(own[1]))

@@ -46,5 +46,5 @@ def read(api: Api) -> HaStatus:
 
 
 def _mode(row: Row) -> str:
-    found = _MODE.search(row["status"])
-    return found[1] if found else "unknown"
+    match = _MODE.search(row["status"])
+    return match[1] if match else "unknown"

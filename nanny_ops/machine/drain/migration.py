@@ -12,7 +12,7 @@ from nanny_ops.machine.drain.ledger import MOVING, Ledger
 from nanny_ops.machine.proxmox import ha, task
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.row import Row, Rows
-from nanny_ops.protocol.drain import LONGEST_TIMEOUT
+from nanny_ops.protocol.drain import MAX_TIMEOUT
 
 #: Seconds for a guest to start, and for its lock to go, such as that of a backup.
 START, LOCK_WAIT = 240.0, 900.0
@@ -49,11 +49,11 @@ class Migrator:
             raise ProxmoxError("It is still locked.")
         if (guest := self.find(vmid)) is None:
             return f"Guest {vmid} no longer exists."
-        here, entry = self.cluster.node, f"{MOVING}{vmid}"
+        local_node, entry = self.cluster.node, f"{MOVING}{vmid}"
         status = self._status(guest)
         running = status["status"] == "running"
         note = "" if running or entry in self.ledger.entries else f"Guest {vmid} was stopped meanwhile."
-        due = guest.node != here if target == here else guest.node == here and not note
+        due = guest.node != local_node if target == local_node else guest.node == local_node and not note
         with self._one_container if guest.kind == "lxc" else nullcontext():
             try:
                 if due and self.stopped():
@@ -80,9 +80,7 @@ class Migrator:
     def _migrate(self, guest: Guest, target: str, *, running: bool, managed: bool) -> None:
         options = {"online": 1, "with-local-disks": 1} if guest.kind == "qemu" else {"restart": 1}
         # Killing pvesh would break the migration off, so the deadline only keeps further ones from beginning.
-        problem = self._run_task(
-            f"{guest.path}/migrate", LONGEST_TIMEOUT, target=target, **(options if running else {})
-        )
+        problem = self._run_task(f"{guest.path}/migrate", MAX_TIMEOUT, target=target, **(options if running else {}))
         if managed and not problem:
             self.cluster.wait(lambda: self._ha_busy(guest.vmid) or self.find(guest.vmid) != guest, ha.ROUNDS)
             self.cluster.wait(lambda: not self._ha_busy(guest.vmid), self.seconds_left)

@@ -8,7 +8,7 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates, read_votes
-from nanny_ops.machine.proxmox.row import Row, Rows, not_understood
+from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, DrainPeer
 
 _DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
@@ -24,7 +24,7 @@ def read(cluster: ClusterAccess, also: Collection[int]) -> ClusterReading:
     # As root: a guest that the token cannot see would go down with the node.
     resources = Rows.of(cluster.root().get("cluster/resources"))
     if not resources.complete:
-        raise ProxmoxError(not_understood("the list of guests"))
+        raise ProxmoxError(describe_unexpected("the list of guests"))
     rows = resources.rows
     bridges = _bridges(cluster, cluster.node)
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]

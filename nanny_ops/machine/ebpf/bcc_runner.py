@@ -43,10 +43,10 @@ class KernelTypes:
         type_id, total = self.libbpf.btf__find_by_name_kind(self.btf, structure.encode(), _STRUCT), 0
         for names in path.split("."):
             members = self._members(type_id) if type_id > 0 else {}
-            found = [members[name] for name in names.split("|") if name in members]
-            if not found:
+            offsets = [members[name] for name in names.split("|") if name in members]
+            if not offsets:
                 sys.exit(f"ERROR: this kernel has no {path} in struct {structure}")
-            type_id, offset = found[0]
+            type_id, offset = offsets[0]
             total += offset
         return total
 

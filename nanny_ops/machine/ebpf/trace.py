@@ -17,7 +17,7 @@ from nanny_ops.machine import tracer
 from nanny_ops.machine.ebpf.backend import BACKENDS, READY
 from nanny_ops.machine.ebpf.labels import printable
 from nanny_ops.machine.ebpf.table import read_table
-from nanny_ops.machine.run import Done, run_to_files, signal_session
+from nanny_ops.machine.run import ProcessResult, run_to_files, signal_session
 from nanny_ops.protocol.diagnosis import TraceRequest, TraceResult
 
 #: Percent of all CPUs above which a trace is stopped.
@@ -139,7 +139,7 @@ def _run(backend: str, program: TraceProgram, container: Namespaces | None, moni
             stderr=folder / "stderr",
             cap=8 * OUTPUT_LIMIT,
             stopping=lambda: monitor.poll(output, program.duration),
-            born=monitor.started,
+            on_spawn=monitor.started,
             env=_ENVIRONMENT,
             grace=2,
         )
@@ -166,7 +166,7 @@ def _scratch() -> str | None:
     return "/run" if os.access("/run", os.W_OK) else None
 
 
-def _failure(done: Done) -> str:
+def _failure(done: ProcessResult) -> str:
     if done.timed_out or done.write_error:
         return done.write_error or "it did not finish in time"
     # Since Linux 5.11 eBPF does not need the limit that bpftrace complains about.

@@ -26,9 +26,9 @@ from typing import Any, Literal
 
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch_report import (
-    MOST_LEFT,
-    MOST_PATHS,
-    MOST_STEPS,
+    MAX_LEFT,
+    MAX_PATHS,
+    MAX_STEPS,
     Interrupted,
     LockHolder,
     PatchReport,
@@ -39,7 +39,7 @@ from nanny_ops.protocol.patch_report import (
 #: Prefix of a note.
 MARK = b"nanny-note {"
 #: Maximum size of a note in bytes, and maximum number of notes.
-LONGEST_NOTE, MOST_NOTES = 16 * 1024, 20_000
+MAX_NOTE, MAX_NOTES = 16 * 1024, 20_000
 #: Maximum number of characters of a name or version, of a path or repository, and of a keyword.
 NAME, PATH, WORD = 255, 4096, 64
 
@@ -87,10 +87,10 @@ def read(stdout: bytes) -> Notes:
 def _records(stdout: bytes) -> Iterator[Record]:
     seen = 0
     for line in stdout.split(b"\n"):
-        if not line.startswith(MARK) or len(line) > LONGEST_NOTE:
+        if not line.startswith(MARK) or len(line) > MAX_NOTE:
             continue
         seen += 1
-        if seen > MOST_NOTES:
+        if seen > MAX_NOTES:
             return
         try:
             record = json.loads(line[len(MARK) - 1 :].decode("utf-8", "replace"))
@@ -107,7 +107,7 @@ def _text(record: Record, key: str, longest: int) -> str:
 
 def _left(notes: Notes, record: Record) -> None:
     name = _text(record, "name", NAME)
-    if name and len(notes.left) < MOST_LEFT:
+    if name and len(notes.left) < MAX_LEFT:
         old, new = _text(record, "old_version", NAME), _text(record, "version", NAME)
         notes.left.append(RemainingPackage(name=name, old_version=old, version=new, why=_text(record, "why", WORD)))
 
@@ -124,10 +124,10 @@ def _interrupted(notes: Notes, record: Record) -> None:
 
 
 def _reboot(notes: Notes, record: Record) -> None:
-    required, why = record.get("required"), record.get("why")
+    required, cause = record.get("required"), record.get("why")
     notes.reboot_required = required if isinstance(required, bool) else None
-    reasons = why if isinstance(why, list) else []
-    notes.reboot_why = [plain(reason)[:NAME] for reason in reasons if isinstance(reason, str)][:MOST_PATHS]
+    reasons = cause if isinstance(cause, list) else []
+    notes.reboot_why = [plain(reason)[:NAME] for reason in reasons if isinstance(reason, str)][:MAX_PATHS]
 
 
 def _kernel(notes: Notes, record: Record) -> None:
@@ -145,28 +145,28 @@ def _ended(notes: Notes, record: Record) -> None:
         notes.ended = how
 
 
-def _one_of(attribute: str, key: str, longest: int, most: int = MOST_PATHS) -> Callable[[Notes, Record], None]:
+def _appender(attribute: str, key: str, longest: int, most: int = MAX_PATHS) -> Callable[[Notes, Record], None]:
     """Return a reader that adds a text to a list, without duplicates."""
 
     def add(notes: Notes, record: Record) -> None:
-        found: list[str] = getattr(notes, attribute)
+        values: list[str] = getattr(notes, attribute)
         text = _text(record, key, longest)
-        if text and len(found) < most and text not in found:
-            found.append(text)
+        if text and len(values) < most and text not in values:
+            values.append(text)
 
     return add
 
 
 _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "left": _left,
-    "conffile": _one_of("conffiles", "path", PATH),
+    "conffile": _appender("conffiles", "path", PATH),
     "lock": _lock,
     "interrupted": _interrupted,
-    "not_refreshed": _one_of("not_refreshed", "repository", PATH),
+    "not_refreshed": _appender("not_refreshed", "repository", PATH),
     "reboot": _reboot,
-    "service": _one_of("services", "name", NAME),
+    "service": _appender("services", "name", NAME),
     "kernel": _kernel,
     "system": _system,
-    "warning": _one_of("notes", "text", PATH, MOST_STEPS),
+    "warning": _appender("notes", "text", PATH, MAX_STEPS),
     "ended": _ended,
 }

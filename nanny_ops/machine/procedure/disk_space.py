@@ -82,12 +82,12 @@ def _split_sections(text: str) -> dict[str, str]:
 
 def _parse_df(text: str) -> dict[str, tuple[int, int]]:
     """Return total and free amount by mount point from the output of ``df -P``."""
-    found = {}
+    usage = {}
     for line in text.splitlines()[1:]:
         words = line.split(maxsplit=5)
         if len(words) == 6 and words[5].startswith("/") and _is_number(words[1]) and _is_number(words[3]):
-            found[words[5]] = int(words[1]), max(0, int(words[3]))
-    return found
+            usage[words[5]] = int(words[1]), max(0, int(words[3]))
+    return usage
 
 
 def _is_number(word: str) -> bool:

@@ -55,16 +55,16 @@ def restore(context: JobContext) -> str:
     if context.pve is None or not context.journal.facts.get("started"):
         raise Skip("The guest was not started by this job.")
     if context.job.vmid in {
-        entry.vmid for entry in pending_start.listing(pending_start.folder_of(context.directory.parent))
+        entry.vmid for entry in pending_start.list_pending(pending_start.folder_of(context.directory.parent))
     }:
         context.journal.note(started=False)
         raise Skip("The guest is left running: it was stopped only because an earlier order could not start it again.")
     for left in range(STOP_TRIES - 1, -1, -1):
-        began = context.pace.tick()
+        start_time = context.pace.tick()
         try:
             _stop(context, context.pve)
         except ProxmoxError as error:
-            if isinstance(error, TaskFailed) and context.pace.tick() - began >= _shutdown_time(context):
+            if isinstance(error, TaskFailed) and context.pace.tick() - start_time >= _shutdown_time(context):
                 sentence = f"The guest was stopped before and is still running: it did not shut down. {error.message}"
                 raise StepFailed(Outcome.AGENT_ERROR, sentence) from error
             if not left:
@@ -100,7 +100,7 @@ def _ha_state(context: JobContext, guest: Guest) -> str:
     """Return the requested HA state of a guest, empty if it cannot be read."""
     assert context.pve is not None  # noqa: S101  the caller found the guest through it
     try:
-        return ha.wanted(context.pve.api, guest)
+        return ha.requested_state(context.pve.api, guest)
     except ProxmoxError as error:
         context.notes.append(f"The HA state requested for {guest} could not be read: {error.message}")
         return ""
@@ -113,7 +113,7 @@ def _restore_ha_state(context: JobContext, pve: PveGuest) -> None:
         return
     guest = pve.find()
     try:
-        ha.put_back(pve.api, guest, wanted, pace=context.pace)
+        ha.restore_state(pve.api, guest, wanted, pace=context.pace)
     except ProxmoxError as error:
         command = f"ha-manager set {guest.sid} --state {wanted}"
         context.notes.append(

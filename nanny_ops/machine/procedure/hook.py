@@ -56,7 +56,7 @@ def run(context: JobContext, number: int) -> str:
     return f"{sentence} The order continues without it."
 
 
-def cut_short(context: JobContext) -> None:
+def stop_interrupted(context: JobContext) -> None:
     """Stop hooks that were running when their supervisor was killed; they are not run again."""
     for number, hook in enumerate(context.plan.hooks):
         name = step_name(number)
@@ -84,7 +84,7 @@ def _run(context: JobContext, hook: HookScript, number: int) -> Verdict:
             timeout=hook.timeout_seconds,
         )
         runner = replace(context.scripts, cap=min(CAP, context.job.output_cap), at_once=True)
-        return runner.run(call, begun=lambda: None, prefix=f"hook-{number}.")
+        return runner.run(call, on_start=lambda: None, prefix=f"hook-{number}.")
 
 
 def _job_id(context: JobContext, number: int) -> str:

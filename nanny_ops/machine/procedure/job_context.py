@@ -80,7 +80,7 @@ class JobContext:
     def step(self, name: str, work: Callable[[], str]) -> None:
         """Run a step and record it in the journal; ``work`` returns the message. Raises StepFailed."""
         self.journal.begin(name)
-        began, at = self.pace.tick(), clock.stamp(self.now())
+        start_time, at = self.pace.tick(), clock.stamp(self.now())
         outcome, reason = "unknown", "Interrupted."
         try:
             reason = work()
@@ -96,7 +96,7 @@ class JobContext:
             outcome, reason = "failed", failure.problem.reason
             raise failure from error
         finally:
-            took = round((self.pace.tick() - began) * 1000)
+            took = round((self.pace.tick() - start_time) * 1000)
             self.journal.end(Step(name=name, outcome=outcome, reason=reason[:4096], started_at=at, duration_ms=took))
 
     def attempt(self, name: str, work: Callable[[], str]) -> bool:

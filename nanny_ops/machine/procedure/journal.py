@@ -35,7 +35,7 @@ class Journal:
         self._read()
 
     @property
-    def begun_anything(self) -> bool:
+    def has_entries(self) -> bool:
         """Return whether the journal has any entries."""
         return bool(self._begun or self.facts)
 
@@ -48,7 +48,7 @@ class Journal:
         ]
 
     @property
-    def so_far(self) -> list[Step]:
+    def current_steps(self) -> list[Step]:
         """Return all steps in the order in which they began; one that has not ended is ``running``."""
         return [
             self._ended.get(name) or Step(name=name, outcome="running", started_at=at)

@@ -25,17 +25,17 @@ def check(context: JobContext) -> str:
     if row.get("template"):
         raise StepFailed(Outcome.TARGET_STOPPED, f"Guest {context.job.vmid} is a template, which cannot be patched.")
     status = power.current(context.pve.api, context.pve.find())
-    found = "running" if status.get("status") == "running" else "stopped"
-    context.journal.note(found=found, node=context.pve.node)
-    if found == "stopped" and not context.plan.start_stopped:
+    state = "running" if status.get("status") == "running" else "stopped"
+    context.journal.note(found=state, node=context.pve.node)
+    if state == "stopped" and not context.plan.start_stopped:
         raise StepFailed(
             Outcome.TARGET_STOPPED,
             f"Guest {context.job.vmid} is stopped. Start it, or order with --start-stopped (start_stopped).",
         )
-    if not context.job.dry_run or found == "stopped":
+    if not context.job.dry_run or state == "stopped":
         _await_free(context, context.pve)
         check_quorum(context.pve.api, context.pmxcfs)
-    return f"The guest is {found} on node {context.pve.node}."
+    return f"The guest is {state} on node {context.pve.node}."
 
 
 def _without_api(context: JobContext) -> str:
@@ -48,10 +48,10 @@ def _without_api(context: JobContext) -> str:
 def _await_free(context: JobContext, pve: PveGuest) -> None:
     """Wait up to :data:`BUSY` seconds until no backup, migration or snapshot of the guest runs. Raises StepFailed."""
     until = context.pace.tick() + BUSY
-    while why := power.busy(pve.api, guest := pve.find()):
+    while reason := power.busy(pve.api, guest := pve.find()):
         if context.pace.tick() >= until:
             raise StepFailed(
-                Outcome.BLOCKED, f"The {guest} is still busy after {BUSY:.0f} s: {why}. Nothing was changed."
+                Outcome.BLOCKED, f"The {guest} is still busy after {BUSY:.0f} s: {reason}. Nothing was changed."
             )
         context.wait(5)
 
@@ -71,7 +71,7 @@ def _host(context: JobContext) -> str:
 def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> None:
     """Raise StepFailed if the cluster has no quorum; the check is skipped if the token has no permission for it."""
     try:
-        quorate = quorum.has(api, root)
+        quorate = quorum.is_quorate(api, root)
     except ProxmoxForbidden:
         return
     if not quorate:

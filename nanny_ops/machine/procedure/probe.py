@@ -32,29 +32,33 @@ _LOCAL = {"localhost", "127.0.0.1", "::1"}
 def run_probes(context: JobContext, stage: str) -> list[ProbeResult]:
     """Run all probes once."""
     probes = context.plan.probes
-    found: dict[int, Health] = {}
+    health: dict[int, Health] = {}
     inside = [number for number, probe in enumerate(probes) if _runs_inside(context, probe)]
     answers = target_query.run_queries(context.target, [probe_checks.build_query(probes[number]) for number in inside])
     for number, answer in zip(inside, answers, strict=True):
         if probes[number].kind == "services" and stage == "before":
             serving = probe_checks.parse_services(answer)
             context.journal.note(serving=None if serving is None else sorted(serving))
-        found[number] = probe_checks.judge(probes[number], answer, context.journal.facts.get("serving"))
-    near = {n: check for n, probe in enumerate(probes) if n not in found and (check := _local_check(probe))}
-    found |= _check_inside(context, near)
+        health[number] = probe_checks.evaluate(probes[number], answer, context.journal.facts.get("serving"))
+    near = {n: check for n, probe in enumerate(probes) if n not in health and (check := _local_check(probe))}
+    health |= _check_inside(context, near)
     for number, probe in enumerate(probes):
-        if number not in found:
-            found[number] = probe_checks.from_error(_network_check(probe)())
-    return [_to_result(probe, stage, found[number]) for number, probe in enumerate(probes)]
+        if number not in health:
+            health[number] = probe_checks.from_error(_network_check(probe)())
+    return [_to_result(probe, stage, health[number]) for number, probe in enumerate(probes)]
 
 
 def baseline(context: JobContext) -> str:
     """Run all probes before the change and record the results and the running services. Raises OSError."""
     results = run_probes(context, "before")
     context.probes += results
-    ill = [result.name for result in results if not result.healthy]
-    context.journal.note(ill=ill)
-    return f"Not healthy before the change: {', '.join(ill)}." if ill else f"{len(results)} probes are healthy."
+    unhealthy = [result.name for result in results if not result.healthy]
+    context.journal.note(ill=unhealthy)
+    return (
+        f"Not healthy before the change: {', '.join(unhealthy)}."
+        if unhealthy
+        else f"{len(results)} probes are healthy."
+    )
 
 
 def run_until_healthy(context: JobContext, stage: str, *, check_cancelled: bool = True) -> list[ProbeResult]:

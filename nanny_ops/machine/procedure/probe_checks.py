@@ -60,7 +60,7 @@ def build_query(probe: Probe) -> Query:
             return Query(argv=[*_FETCH, str(seconds), "--", url(probe)], seconds=seconds + 1, max_output=PAGE)
 
 
-def judge(probe: Probe, answer: QueryResult, before: list[str] | None) -> Health:
+def evaluate(probe: Probe, answer: QueryResult, before: list[str] | None) -> Health:
     """Evaluate the result of a probe; ``before`` lists the services and ports before the change."""
     if answer.code is None:
         return unknown(answer.output)
@@ -87,23 +87,23 @@ def from_error(message: str) -> Health:
     return not message, message
 
 
-def unknown(why: str) -> Health:
+def unknown(reason: str) -> Health:
     """Return an unknown health with its reason."""
-    return None, f"Unknown: {why}"
+    return None, f"Unknown: {reason}"
 
 
 def parse_services(answer: QueryResult) -> set[str] | None:
     """Parse the output of :data:`SERVING`, without transient services and ephemeral ports."""
     if answer.code != 0 or not answer.complete:
         return None
-    found = set()
+    services = set()
     for line in answer.output.splitlines():
         kind, _, name = line.partition(" ")
         if kind == "service" and not _TRANSIENT.match(name):
-            found.add(plain(name)[:200])
+            services.add(plain(name)[:200])
         elif kind == "port" and re.fullmatch("[0-9A-F]{4}", name) and int(name, 16) < _EPHEMERAL:
-            found.add(f"port {int(name, 16)}")
-    return found
+            services.add(f"port {int(name, 16)}")
+    return services
 
 
 def url(probe: Probe) -> str:
@@ -152,11 +152,11 @@ def _services(answer: QueryResult, before: list[str] | None) -> Health:
 
 def _page(probe: Probe, answer: QueryResult) -> Health:
     """Evaluate the output of curl, which starts with the HTTP header; exit code 127 means that curl is missing."""
-    found = re.match(r"HTTP/\S+ (\d{3})", answer.output)
-    if found is None:
+    match = re.match(r"HTTP/\S+ (\d{3})", answer.output)
+    if match is None:
         reason = f"curl ended with {answer.code}" if answer.code != 127 else "curl is not installed in the guest"
         return (None if answer.code == 127 else False), f"{url(probe)}: {reason}."
-    status, body = int(found[1]), answer.output.partition("\r\n\r\n")[2]
+    status, body = int(match[1]), answer.output.partition("\r\n\r\n")[2]
     if (probe.status and status != probe.status) or (not probe.status and status >= 400):
         return False, f"{url(probe)} answered {status}."
     return (True, "") if probe.body in body else (False, f"{url(probe)} does not contain the expected text.")

@@ -16,13 +16,13 @@ from nanny_ops.machine.proxmox import backup, snapshot
 from nanny_ops.machine.proxmox.task import Upid
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import MOST_PATHS, Protection
+from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.snapshot import description
 
 #: Free bytes that a storage needs for a snapshot, which grows with every change.
 MIN_FREE_BYTES = 1024**3
 #: Reason for a snapshot whose creation was interrupted.
-UNSEEN = "The job was interrupted while the snapshot was being created; whether it exists is unknown."
+INTERRUPTED = "The job was interrupted while the snapshot was being created; whether it exists is unknown."
 _HOST = "Proxmox VE makes no snapshots or backups of a host."
 
 
@@ -53,7 +53,7 @@ def get_protection(context: JobContext) -> Protection | None:
     kept, requested, removed = facts.get("protection"), facts.get("snapshot"), facts.get("removed", [])
     if kept is None and requested is None:
         return None
-    values: dict[str, Any] = {"why_not": UNSEEN} if kept is None else kept
+    values: dict[str, Any] = {"why_not": INTERRUPTED} if kept is None else kept
     if requested and values.get("kind", "none") == "none":
         return Protection(**{**values, "name": requested, "ours": True, "kept": requested not in removed})
     return Protection(**values)
@@ -64,31 +64,31 @@ def release(context: JobContext, *, needless: bool) -> str:
     if context.pve is None or context.job.vmid is None:
         raise Skip("There are no snapshots to remove.")
     pve, guest = context.pve, context.pve.find()
-    there = {found.name: found for found in snapshot.listing(pve.api, guest)}
+    existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
     ours, removed = context.records.of(context.job.vmid), 0
-    _note_strays(context, there, {record.name for record in ours})
+    _note_strays(context, existing, {record.name for record in ours})
     for record in ours:
-        if record.name not in there:
+        if record.name not in existing:
             context.records.remove(record)
-    living = [record for record in ours if record.name in there]
-    for record in _stale(context, living, needless):
+    remaining = [record for record in ours if record.name in existing]
+    for record in _stale(context, remaining, needless):
         snapshot.delete(pve.api, guest, record.name, pace=context.pace)
         context.records.remove(record)
         removed += 1
         _note_removed(context, record)
-    return f"{removed} snapshots of nanny-ops were removed, {len(living) - removed} are kept."
+    return f"{removed} snapshots of nanny-ops were removed, {len(remaining) - removed} are kept."
 
 
-def _stale(context: JobContext, living: list[Record], needless: bool) -> list[Record]:
+def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list[Record]:
     """Return the snapshots to remove: this job's own first if nothing was changed, else the oldest first."""
     now, plan = context.now().timestamp(), context.plan
-    own = [record for record in living if record.job_id == context.job.job_id]
-    others = [record for record in living if record not in own]
+    own = [record for record in remaining if record.job_id == context.job.job_id]
+    others = [record for record in remaining if record not in own]
     kept = others if needless else others + own
     many = kept[: max(0, len(kept) - plan.keep_snapshots)] if not needless else []
     old = [record for record in others if now - record.made > plan.keep_snapshot_hours * 3600]
     gone = {record.name for record in (*(own if needless else []), *many, *old)}
-    return [record for record in living if record.name in gone]
+    return [record for record in remaining if record.name in gone]
 
 
 def _snapshot(context: JobContext, pve: PveGuest) -> str:
@@ -96,24 +96,24 @@ def _snapshot(context: JobContext, pve: PveGuest) -> str:
     guest = pve.find()
     if not snapshot.possible(pve.api, guest):
         raise SnapshotImpossible(f"A storage of {guest} does not support snapshots.{preflight.why_no_snapshot(pve)}")
-    _check_room(pve)
+    _check_space(pve)
     now = context.now().astimezone(UTC)
     purpose = f"{now:%Y%m%d%H%M%S}-{_random_suffix(context)}"
     record = Record(vmid=pve.vmid, name=snapshot.name_for(purpose), job_id=context.job.job_id, made=now.timestamp())
     context.records.add(record)
     context.journal.note(snapshot=record.name)
-    made = snapshot.create(pve.api, guest, purpose, description(context.job.job_id), pace=context.pace)
-    at = clock.stamp(datetime.fromtimestamp(made.made, UTC))
-    _note(context, kind="snapshot", name=made.name, made_at=at, ours=True, upid=made.upid)
-    return f"Snapshot {made.name} was created."
+    created = snapshot.create(pve.api, guest, purpose, description(context.job.job_id), pace=context.pace)
+    at = clock.stamp(datetime.fromtimestamp(created.made, UTC))
+    _note(context, kind="snapshot", name=created.name, made_at=at, ours=True, upid=created.upid)
+    return f"Snapshot {created.name} was created."
 
 
 def _random_suffix(context: JobContext) -> str:
     """Return four random hex digits, to distinguish jobs of the same second."""
-    return f"{int(context.pace.dice() * 65536) % 65536:04x}"
+    return f"{int(context.pace.random() * 65536) % 65536:04x}"
 
 
-def _check_room(pve: PveGuest) -> None:
+def _check_space(pve: PveGuest) -> None:
     """Check that the guest's storages have space for a growing snapshot. Raises SnapshotImpossible, ProxmoxError."""
     guest = pve.find()
     conf: dict[str, Any] = pve.api.get(f"{guest.path}/config")
@@ -121,7 +121,7 @@ def _check_room(pve: PveGuest) -> None:
         _check_storage(pve, storage, "a snapshot")
 
 
-def _check_storage(pve: PveGuest, storage: str, what: str) -> None:
+def _check_storage(pve: PveGuest, storage: str, label: str) -> None:
     """Raise SnapshotImpossible if a storage is almost full; filling it would harm the other guests on it."""
     try:
         status: dict[str, Any] = pve.api.get(f"nodes/{pve.node}/storage/{storage}/status")
@@ -129,7 +129,7 @@ def _check_storage(pve: PveGuest, storage: str, what: str) -> None:
         return  # without permission to read the storage, the task itself fails if it is full
     left = status.get("avail")
     if left is not None and int(left) < MIN_FREE_BYTES:
-        raise SnapshotImpossible(f"Storage {storage} has {int(left) >> 20} MiB left, which is not enough for {what}.")
+        raise SnapshotImpossible(f"Storage {storage} has {int(left) >> 20} MiB left, which is not enough for {label}.")
 
 
 def _back_up(context: JobContext, pve: PveGuest) -> str:
@@ -140,11 +140,11 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
         return f"Backup {newest['volid']} is recent enough."
     if not context.plan.backup_storage:
         hours = context.plan.backup_max_age_hours
-        why = f"There is no backup from the last {hours} hours, and the order names no storage for a new one"
-        return _continue_unprotected(context, f"{why} (backup_storage, --backup-storage).")
+        reason = f"There is no backup from the last {hours} hours, and the order names no storage for a new one"
+        return _continue_unprotected(context, f"{reason} (backup_storage, --backup-storage).")
     _check_storage(pve, context.plan.backup_storage, "a backup")
     backup.check_limit(pve.api, pve.find(), context.plan.backup_storage)
-    made = backup.dump(
+    created = backup.dump(
         pve.api,
         pve.find(),
         context.plan.backup_storage,
@@ -153,34 +153,36 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
         watch=context.check_cancelled,
         cancelled=StepFailed,
     )
-    newest = _find_new_backup(pve, context.plan.backup_storage, made)
+    newest = _find_new_backup(pve, context.plan.backup_storage, created)
     if newest is None:
         sentence = f"vzdump succeeded, but storage {context.plan.backup_storage} lists no new backup."
-        return _continue_unprotected(context, sentence, upid=made.upid)
-    _note_backup(context, newest, ours=True, upid=made.upid)
-    how = " The guest was suspended meanwhile, because its storage does not support snapshots." if made.frozen else ""
-    return f"Backup {newest['volid']} was created.{how}"
+        return _continue_unprotected(context, sentence, upid=created.upid)
+    _note_backup(context, newest, ours=True, upid=created.upid)
+    remark = (
+        " The guest was suspended meanwhile, because its storage does not support snapshots." if created.frozen else ""
+    )
+    return f"Backup {newest['volid']} was created.{remark}"
 
 
 def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
     """Return the newest backup within the maximum age of the plan, on any storage of this node."""
     storages: list[dict[str, Any]] = pve.api.get(f"nodes/{pve.node}/storage", content="backup", enabled=1) or []
-    found: list[dict[str, Any]] = []
+    backups: list[dict[str, Any]] = []
     for storage in storages:
         try:
             path = f"nodes/{pve.node}/storage/{storage['storage']}/content"
-            found += pve.api.get(path, content="backup", vmid=pve.vmid) or []
+            backups += pve.api.get(path, content="backup", vmid=pve.vmid) or []
         except ProxmoxError as error:  # a restore could not read the backups of an offline storage either
             context.notes.append(f"Storage {storage.get('storage')} could not be searched for backups: {error.message}")
     least = context.now().timestamp() - context.plan.backup_max_age_hours * 3600
-    good = [backup for backup in found if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= least]
+    good = [backup for backup in backups if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= least]
     return max(good, key=lambda backup: int(backup["ctime"]), default=None)
 
 
-def _find_new_backup(pve: PveGuest, storage: str, made: backup.Backup) -> dict[str, Any] | None:
+def _find_new_backup(pve: PveGuest, storage: str, created: backup.Backup) -> dict[str, Any] | None:
     """Return the backup that the task stored, None if the storage lists none since its start."""
     listed = pve.api.get(f"nodes/{pve.node}/storage/{storage}/content", content="backup", vmid=pve.vmid) or []
-    since = Upid.parse(made.upid).started
+    since = Upid.parse(created.upid).started
     good = [backup for backup in listed if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= since]
     return max(good, key=lambda backup: int(backup["ctime"]), default=None)
 
@@ -191,15 +193,16 @@ def _is_valid_backup(entry: dict[str, Any], vmid: int) -> bool:
     return int(entry.get("vmid", 0)) == vmid and int(entry.get("size", 0)) > 0 and verified == "ok"
 
 
-def _continue_unprotected(context: JobContext, why: str, *, upid: str = "") -> str:
+def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -> str:
     """Raise StepFailed if the plan requires protection, else Skip to continue without it."""
-    _note(context, why_not=why, upid=upid)
+    _note(context, why_not=reason, upid=upid)
     if context.plan.protect.startswith("require"):
         raise StepFailed(
-            Outcome.UNPROTECTED, f"The order requires protection ({context.plan.protect}): {why} Nothing was changed."
+            Outcome.UNPROTECTED,
+            f"The order requires protection ({context.plan.protect}): {reason} Nothing was changed.",
         )
-    context.notes.append(f"The target was patched without a snapshot or backup: {why}")
-    raise Skip(f"Continued without protection: {why}")
+    context.notes.append(f"The target was patched without a snapshot or backup: {reason}")
+    raise Skip(f"Continued without protection: {reason}")
 
 
 def _note(context: JobContext, **values: str | bool) -> None:
@@ -208,22 +211,22 @@ def _note(context: JobContext, **values: str | bool) -> None:
 
 def _note_backup(context: JobContext, entry: dict[str, Any], **more: str | bool) -> None:
     volume = str(entry["volid"])
-    made = _stamp(entry["ctime"])
-    _note(context, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=made, **more)
+    created_at = _stamp(entry["ctime"])
+    _note(context, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=created_at, **more)
 
 
 def _note_removed(context: JobContext, record: Record) -> None:
     kept = context.journal.facts.get("protection") or {}
-    removed = [*context.journal.facts.get("removed", []), record.name][-MOST_PATHS:]
+    removed = [*context.journal.facts.get("removed", []), record.name][-MAX_PATHS:]
     context.journal.note(removed=removed)
     if kept.get("name") == record.name:
         context.journal.note(protection={**kept, "kept": False})
 
 
-def _note_strays(context: JobContext, there: dict[str, snapshot.Snapshot], ours: set[str]) -> None:
-    strays = [name for name, found in there.items() if found.own and name not in ours]
+def _note_strays(context: JobContext, existing: dict[str, snapshot.Snapshot], ours: set[str]) -> None:
+    strays = [name for name, item in existing.items() if item.own and name not in ours]
     if strays:
-        context.journal.note(strays=strays[:MOST_PATHS])
+        context.journal.note(strays=strays[:MAX_PATHS])
 
 
 def _stamp(seconds: Any) -> str:

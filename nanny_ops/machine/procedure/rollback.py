@@ -36,8 +36,8 @@ def roll_back(context: JobContext) -> str:
     _start(context, context.pve, name, ran=ran)
     guest_state.await_ready(context, check_cancelled=False)
     results = probe.run_until_healthy(context, "after_rollback", check_cancelled=False)
-    if ill := probe.newly_unhealthy(context, results):
-        failures = "; ".join(f"{result.name}: {result.reason}" for result in ill)
+    if unhealthy := probe.newly_unhealthy(context, results):
+        failures = "; ".join(f"{result.name}: {result.reason}" for result in unhealthy)
         raise StepFailed(
             Outcome.ROLLBACK_FAILED, f"Rolled back to {name}, but the guest is still not healthy: {failures}"[:2000]
         )
@@ -79,7 +79,7 @@ def _start(context: JobContext, pve: PveGuest, name: str, *, ran: bool) -> None:
 
 def _note_start(context: JobContext, pve: PveGuest) -> None:
     """Record that the guest has to be started, in case this process ends before that."""
-    found = PendingStart(
+    pending = PendingStart(
         vmid=pve.vmid, kind=context.job.guest, order_id=context.job.job_id, since=context.now().timestamp()
     )
-    pending_start.add(pending_start.folder_of(context.directory.parent), found)
+    pending_start.add(pending_start.folder_of(context.directory.parent), pending)

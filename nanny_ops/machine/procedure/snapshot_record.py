@@ -42,15 +42,15 @@ class Records:
 
     def of(self, vmid: int) -> list[Record]:
         """Return the records of a guest, oldest first; unreadable files are skipped."""
-        found = []
+        records = []
         for path in sorted(self._folder.glob(f"{vmid}.*.json")):
             try:
                 record = Record(**json.loads(path.read_text()))
             except (OSError, ValueError, TypeError):
                 continue
             if record.vmid == vmid and _NAME.fullmatch(record.name):
-                found.append(record)
-        return sorted(found, key=lambda record: (record.made, record.name))
+                records.append(record)
+        return sorted(records, key=lambda record: (record.made, record.name))
 
     def _path(self, record: Record) -> Path:
         return self._folder / f"{record.vmid}.{record.name}.json"

@@ -49,7 +49,7 @@ MAX_ARGUMENTS = 16_384
 #: Maximum size of the outputs of a call in bytes; see :data:`nanny_ops.machine.target.COMMAND_CAP`.
 MAX_RESULTS = 384 * 1024
 #: Exit code of ``timeout`` when the time limit was reached.
-_LATE = 124
+_TIMEOUT_EXIT = 124
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,10 +74,10 @@ class QueryResult:
 
 def run_queries(target: Target, queries: Sequence[Query], mark: Callable[[], str] | None = None) -> list[QueryResult]:
     """Run all queries and return their results in the same order."""
-    found: list[QueryResult] = []
+    results: list[QueryResult] = []
     for some in _batches(queries):
-        found += _run_batch(target, some, mark() if mark else f"nanny-{os.urandom(8).hex()}")
-    return found
+        results += _run_batch(target, some, mark() if mark else f"nanny-{os.urandom(8).hex()}")
+    return results
 
 
 def _batches(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
@@ -104,16 +104,16 @@ def _run_batch(target: Target, queries: Sequence[Query], mark: str) -> list[Quer
         done = target.command(["sh", "-c", SCRIPT, "sh", *words], seconds)
     except MachineError as error:
         return [QueryResult(code=None, output=error.message) for _ in queries]
-    why = done.stderr.decode("utf-8", "replace").strip()[:200]
-    return [_parse_result(done.stdout, mark, number, query, why) for number, query in enumerate(queries)]
+    reason = done.stderr.decode("utf-8", "replace").strip()[:200]
+    return [_parse_result(done.stdout, mark, number, query, reason) for number, query in enumerate(queries)]
 
 
-def _parse_result(stdout: bytes, mark: str, number: int, query: Query, why: str) -> QueryResult:
+def _parse_result(stdout: bytes, mark: str, number: int, query: Query, reason: str) -> QueryResult:
     head, tail = f"\n{mark} {number}\n".encode(), f"\n{mark} {number} ".encode()
-    _, begun, rest = stdout.partition(head)
+    _, marker, rest = stdout.partition(head)
     output, ended, code = rest.partition(tail)
     code = code.partition(b"\n")[0]
     if not ended or not code.isdigit():
-        return QueryResult(code=None, output=why or "No answer was received.", timed_out=bool(begun))
+        return QueryResult(code=None, output=reason or "No answer was received.", timed_out=bool(marker))
     text, complete = output.decode("utf-8", "replace"), len(output) < query.max_output
-    return QueryResult(code=int(code), output=text, timed_out=int(code) == _LATE, complete=complete)
+    return QueryResult(code=int(code), output=text, timed_out=int(code) == _TIMEOUT_EXIT, complete=complete)

@@ -14,7 +14,7 @@ from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import disk_space, guest_state, hook, preflight, probe, protection, rollback
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.run import TAIL, Done
+from nanny_ops.machine.run import TAIL, ProcessResult
 from nanny_ops.machine.script_run import UNREACHABLE, Verdict
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
@@ -52,13 +52,13 @@ class Workflow:
     def run_plain(self, **facts: str) -> Verdict:
         """Run only the script; the journal begins with the given facts, just before the script."""
         verdict = self.run_script(lambda: self.context.journal.note(script_begun=True, **facts))
-        if self.context.journal.begun_anything:
+        if self.context.journal.has_entries:
             self._save_verdict(verdict)
         return verdict
 
     def resume(self) -> Verdict:
         """Continue the job of a killed supervisor, without repeating what it started."""
-        hook.cut_short(self.context)
+        hook.stop_interrupted(self.context)
         kept = self.context.journal.facts.get("verdict")
         if kept is not None:
             verdict = self._load_verdict(kept)
@@ -109,11 +109,11 @@ class Workflow:
         self.context.step(name, work)
 
     def _script(self) -> Verdict:
-        found: list[Verdict] = []
+        verdicts: list[Verdict] = []
 
         def work() -> str:
             verdict = self.run_script(lambda: self.context.journal.note(script_begun=True))
-            found.append(verdict)
+            verdicts.append(verdict)
             self._save_verdict(verdict)
             if verdict.outcome not in GOOD:
                 raise StepFailed(verdict.outcome, verdict.reason)
@@ -123,9 +123,9 @@ class Workflow:
         try:
             self.context.step(SCRIPT, work)
         except StepFailed:
-            if not found:
+            if not verdicts:
                 raise
-        return found[0]
+        return verdicts[0]
 
     def _save_verdict(self, verdict: Verdict) -> None:
         values: dict[str, Any] = {"outcome": verdict.outcome.value, "reason": verdict.reason[:4096]}
@@ -138,19 +138,21 @@ class Workflow:
         if "exit_code" not in values:
             return Verdict(Outcome(values["outcome"]), values["reason"])
         tails = [_tail(self.context.directory / name) for name in ("stdout", "stderr")]
-        done = Done(argv=(), stdout=tails[0], stderr=tails[1], **{name: values[name] for name in _RESULT_FIELDS})
+        done = ProcessResult(
+            argv=(), stdout=tails[0], stderr=tails[1], **{name: values[name] for name in _RESULT_FIELDS}
+        )
         return Verdict(Outcome(values["outcome"]), values["reason"], done)
 
     def _after(self, verdict: Verdict) -> Verdict:
         """Run the steps after the script, whatever its outcome, and return the final verdict."""
-        context, begun = self.context, bool(self.context.journal.facts.get("script_begun"))
-        if begun and not context.job.dry_run and self._is_reachable(verdict):
+        context, started = self.context, bool(self.context.journal.facts.get("script_begun"))
+        if started and not context.job.dry_run and self._is_reachable(verdict):
             verdict = self._verify(verdict)
         if context.journal.facts.get("ready"):
             for number in hook.pending(context, lambda h: h.stage == "post" and h.on_failure == "always"):
                 context.attempt(hook.step_name(number), partial(hook.run, context, number))
         restored = context.attempt("restore", lambda: guest_state.restore(context))
-        self._release(verdict, begun=begun)
+        self._release(verdict, started=started)
         return replace(verdict, reason=self._reason(verdict, restored=restored))
 
     def _is_reachable(self, verdict: Verdict) -> bool:
@@ -158,13 +160,13 @@ class Workflow:
 
     def _verify(self, verdict: Verdict) -> Verdict:
         """Run the post hooks, the bake time and the probes, and roll the target back if they fail."""
-        ill = self._earlier_failure() or self._post_hooks(verdict) or self._check_health()
-        if ill is None:
+        failure = self._earlier_failure() or self._post_hooks(verdict) or self._check_health()
+        if failure is None:
             return verdict
-        if ill.outcome is Outcome.CANCELLED or not rollback.possible(self.context):
-            worse = ill if verdict.outcome in CHANGED or ill.outcome is Outcome.CANCELLED else verdict
-            return replace(verdict, outcome=worse.outcome, reason=f"{ill.reason} The script: {verdict.reason}")
-        return self._roll_back(verdict, ill)
+        if failure.outcome is Outcome.CANCELLED or not rollback.possible(self.context):
+            worse = failure if verdict.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else verdict
+            return replace(verdict, outcome=worse.outcome, reason=f"{failure.reason} The script: {verdict.reason}")
+        return self._roll_back(verdict, failure)
 
     def _earlier_failure(self) -> Verdict | None:
         """Return why an earlier supervisor began a rollback; the probes may pass again by now."""
@@ -205,14 +207,14 @@ class Workflow:
         earlier = context.journal.ended("probe")
         if earlier is not None and earlier.outcome in ("ok", "failed"):  # the guest may be shutting down again by now
             return None if earlier.outcome == "ok" else Verdict(Outcome.UNHEALTHY, earlier.reason)
-        found: list[str] = []
+        unhealthy: list[str] = []
 
         def run_probes() -> str:
             results = probe.run_until_healthy(context, "after")
-            found.extend(f"{result.name}: {result.reason}" for result in probe.newly_unhealthy(context, results))
+            unhealthy.extend(f"{result.name}: {result.reason}" for result in probe.newly_unhealthy(context, results))
             still = [result.name for result in results if not result.healthy]
-            if found:
-                raise StepFailed(Outcome.UNHEALTHY, f"Not healthy after the change: {'; '.join(found)}"[:2000])
+            if unhealthy:
+                raise StepFailed(Outcome.UNHEALTHY, f"Not healthy after the change: {'; '.join(unhealthy)}"[:2000])
             if still:
                 context.notes.append(f"Already unhealthy before the change: {', '.join(still)}.")
             return "The target is as healthy as before."
@@ -229,9 +231,9 @@ class Workflow:
         self.context.wait(seconds)
         return f"{seconds} s passed."
 
-    def _roll_back(self, verdict: Verdict, ill: Verdict) -> Verdict:
-        context, changed = self.context, f"{ill.reason} The script: {verdict.reason}"
-        context.journal.note(found_ill={"outcome": ill.outcome.value, "reason": ill.reason})
+    def _roll_back(self, verdict: Verdict, failure: Verdict) -> Verdict:
+        context, changed = self.context, f"{failure.reason} The script: {verdict.reason}"
+        context.journal.note(found_ill={"outcome": failure.outcome.value, "reason": failure.reason})
         earlier = context.journal.ended("rollback")
         if earlier is None or earlier.outcome not in ("ok", "failed"):
             context.attempt("rollback", lambda: rollback.roll_back(context))
@@ -242,12 +244,12 @@ class Workflow:
         outcome = Outcome.ROLLED_BACK if good else Outcome.ROLLBACK_FAILED
         return replace(verdict, outcome=outcome, reason=f"{result} {changed}")
 
-    def _release(self, verdict: Verdict, *, begun: bool) -> None:
+    def _release(self, verdict: Verdict, *, started: bool) -> None:
         """Remove snapshots that are not needed any more; after a failure all are kept."""
         context = self.context
-        needless = not begun or verdict.outcome is Outcome.NOTHING_TO_DO
-        made = context.journal.facts.get("snapshot")
-        if (needless and made) or (verdict.outcome in GOOD and context.plan.protect.endswith("snapshot")):
+        needless = not started or verdict.outcome is Outcome.NOTHING_TO_DO
+        snapshot_name = context.journal.facts.get("snapshot")
+        if (needless and snapshot_name) or (verdict.outcome in GOOD and context.plan.protect.endswith("snapshot")):
             context.attempt("release", lambda: protection.release(context, needless=needless))
 
     def _reason(self, verdict: Verdict, *, restored: bool) -> str:

@@ -12,7 +12,7 @@ from typing import Literal
 
 from nanny_ops.errors import BackupFreezes, BackupLimit, ProxmoxError, TaskFailed
 from nanny_ops.machine.proxmox import snapshot, task
-from nanny_ops.machine.proxmox.guest import whole
+from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.power import Guest, await_idle
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, Upid, abort, follow
 
@@ -81,7 +81,7 @@ def dump(
         abort(api, upid, pace=pace)
         raise
     except TaskFailed as error:
-        raise _explained(error, guest) from error
+        raise _add_cause(error, guest) from error
     await_idle(api, guest, IDLE, pace=pace)
     return replace(read_log(guest, mode, end.log, end.warnings), upid=upid.text)
 
@@ -95,23 +95,24 @@ def check_limit(api: Api, guest: Guest, storage: str) -> None:
         defaults = api.get(f"nodes/{guest.node}/vzdump/defaults", storage=storage) or {}
         keep = str(defaults.get("prune-backups") or "")
         path = f"nodes/{guest.node}/storage/{storage}/content"
-        listed = api.get(path, content="backup", vmid=guest.vmid) if _most(keep) else []
+        listed = api.get(path, content="backup", vmid=guest.vmid) if _max_backups(keep) else []
     except ProxmoxError:
         return
-    there = [
+    existing = [
         item for item in listed or [] if not item.get("protected") and item.get("subtype", guest.kind) == guest.kind
     ]
-    if _most(keep) and len(there) >= _most(keep):
+    if _max_backups(keep) and len(existing) >= _max_backups(keep):
         raise BackupLimit(
-            f"Storage {storage} keeps at most {_most(keep)} backups of a guest ({keep}) and has {len(there)}. Remove "
+            f"Storage {storage} keeps at most {_max_backups(keep)} backups of a guest ({keep}) "
+            f"and has {len(existing)}. Remove "
             "or protect one, raise the limit, or choose another storage.",
             storage=storage,
         )
 
 
-def _most(keep: str) -> int:
+def _max_backups(keep: str) -> int:
     """Return how many backups a retention such as ``keep-last=3,keep-daily=7`` allows, 0 without a limit."""
-    counts = {name: whole(count) for name, _, count in (part.partition("=") for part in keep.split(","))}
+    counts = {name: to_int(count) for name, _, count in (part.partition("=") for part in keep.split(","))}
     return 0 if counts.get("keep-all") else sum(counts.values())
 
 
@@ -129,13 +130,13 @@ def _watch(api: Api, upid: Upid, guest: Guest) -> None:
         text = "\n".join(task.log(api, upid))
     except ProxmoxError:
         return
-    if found := _FALL_BACK.search(text):
+    if match := _FALL_BACK.search(text):
         raise BackupFreezes(
-            f"The backup of {guest} was aborted, because vzdump switched to mode '{found[1]}'.", mode=found[1]
+            f"The backup of {guest} was aborted, because vzdump switched to mode '{match[1]}'.", mode=match[1]
         )
 
 
-def _explained(error: TaskFailed, guest: Guest) -> TaskFailed:
+def _add_cause(error: TaskFailed, guest: Guest) -> TaskFailed:
     """Add the cause from the log to a failure, since the exit status is only ``job errors``."""
-    why = next((found[1] for line in error.details.get("log", ()) if (found := _FAILED.search(line))), "")
-    return TaskFailed(f"The backup of {guest} failed: {why or error.message}", **error.details)
+    reason = next((match[1] for line in error.details.get("log", ()) if (match := _FAILED.search(line))), "")
+    return TaskFailed(f"The backup of {guest} failed: {reason or error.message}", **error.details)

@@ -15,7 +15,7 @@ from urllib3.exceptions import SSLError as TlsError
 
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine import ca_file as authorities
-from nanny_ops.machine.proxmox.pmxcfs import CA, Pmxcfs, is_here
+from nanny_ops.machine.proxmox.pmxcfs import CA, Pmxcfs, is_local
 from nanny_ops.machine.verbs import ProxmoxAccess
 
 _HEX = re.compile(r"[0-9a-f]{64}")
@@ -54,15 +54,15 @@ class Trust:
             return [_by_fingerprint(self._fingerprint)]
         if self._root is None:
             return [_by_ca(self.access.ca_file)]
-        shown = Pmxcfs(self._root).certificates()
-        found = [_by_fingerprint(hashlib.sha256(certificate).hexdigest()) for certificate in shown]
+        certificates = Pmxcfs(self._root).certificates()
+        checks = [_by_fingerprint(hashlib.sha256(certificate).hexdigest()) for certificate in certificates]
         try:
             # After 'pvecm updatecerts --force', pveproxy uses its old certificate until it is restarted.
-            found.append(_by_ca(str(self._root / CA)))
+            checks.append(_by_ca(str(self._root / CA)))
         except ProxmoxUnreachable:
-            if not found:
+            if not checks:
                 raise
-        return found
+        return checks
 
     def explain(self, error: TlsError, place: str) -> str:
         """Explain why the certificate of ``place`` was rejected and what to do."""
@@ -87,7 +87,7 @@ class Trust:
     def _root(self) -> Path | None:
         """Return the cluster file system if the API runs on this node, None on other machines or with another CA."""
         access = self.access
-        if self._fingerprint or not (access.ca_file or access.pmxcfs_root) or not is_here(access.url):
+        if self._fingerprint or not (access.ca_file or access.pmxcfs_root) or not is_local(access.url):
             return None
         ca_file = Path(access.ca_file or Path(access.pmxcfs_root) / CA)
         # Not Path.is_dir: it raises PermissionError.

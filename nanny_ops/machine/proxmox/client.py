@@ -11,7 +11,7 @@ from proxmoxer.core import ProxmoxResource
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnauthorized, ProxmoxUnreachable
 from nanny_ops.machine.proxmox.certificate import Trust
-from nanny_ops.machine.proxmox.refusal import meaning
+from nanny_ops.machine.proxmox.refusal import to_error
 from nanny_ops.machine.proxmox.transport import Serializer, Transport
 from nanny_ops.machine.verbs import ProxmoxAccess
 
@@ -51,11 +51,11 @@ class Client:
 
     def close(self) -> None:
         """Close idle connections; a later call opens new ones."""
-        self._transport.rest()
+        self._transport.close_idle()
 
     def get(self, path: str, /, **parameters: Any) -> Any:
         """Return the data of ``GET /path``. Raises ProxmoxError and its subclasses."""
-        return self._ask("get", path, parameters)
+        return self._request("get", path, parameters)
 
     def post(self, path: str, /, **parameters: Any) -> Any:
         """Return the data of ``POST /path``. For a task that is its UPID, which does not mean that it succeeded.
@@ -63,30 +63,30 @@ class Client:
         Pass names with a dash as ``**{"input-data": ...}``. The request is never repeated automatically, since it may
         have been carried out even if its response is lost. Raises ProxmoxError and its subclasses.
         """
-        return self._ask("post", path, parameters)
+        return self._request("post", path, parameters)
 
     def put(self, path: str, /, **parameters: Any) -> Any:
         """Return the data of ``PUT /path``. Raises ProxmoxError and its subclasses."""
-        return self._ask("put", path, parameters)
+        return self._request("put", path, parameters)
 
     def delete(self, path: str, /, **parameters: Any) -> Any:
         """Return the data of ``DELETE /path``. Raises ProxmoxError and its subclasses."""
-        return self._ask("delete", path, parameters)
+        return self._request("delete", path, parameters)
 
-    def _ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
+    def _request(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         try:
             return getattr(self._api(path), method)(**parameters)
         except ResourceException as error:
             raise translate(error.status_code, str(error.content), path, self.token_id, self._place) from None
 
     def _connect(self, access: ProxmoxAccess) -> ProxmoxResource:
-        found = _TOKEN.fullmatch(access.token)
-        if found is None:
+        match = _TOKEN.fullmatch(access.token)
+        if match is None:
             raise ProxmoxUnauthorized("The API token must have the form user@realm!name=secret.")
         url = urlsplit(access.url)
         if url.scheme != "https" or not url.hostname:
             raise ProxmoxUnreachable(f"'{access.url}' is not a valid API address; use the form https://node:8006.")
-        self.token_id = f"{found['user']}!{found['name']}"
+        self.token_id = f"{match['user']}!{match['name']}"
         host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname
         self._place = f"{host}:{url.port or 8006}"
         self._transport = Transport(
@@ -117,7 +117,7 @@ def translate(status: int, reason: str, path: str, token_id: str, place: str) ->
         )
     if status == _FORBIDDEN:
         return _forbidden(reason, path, token_id, details)
-    if named := meaning(reason, path, **details):
+    if named := to_error(reason, path, **details):
         return named
     if status >= _PROXY_FAILED:
         return ProxmoxUnreachable(f"{path}: {_unanswered(status, reason[:200], place)}", **details)
@@ -137,15 +137,15 @@ def _unanswered(status: int, reason: str, place: str) -> str:
 
 
 def _forbidden(reason: str, path: str, token_id: str, details: dict[str, Any]) -> ProxmoxForbidden:
-    found = _MISSING.search(reason)
-    if found is None:
+    match = _MISSING.search(reason)
+    if match is None:
         return ProxmoxForbidden(f"The API token {token_id} may not use {path}: {reason[:300]}", **details)
-    lacks = f"The API token {token_id} lacks {found['privilege']} on {found['path']}"
+    lacks = f"The API token {token_id} lacks {match['privilege']} on {match['path']}"
     hint = (
         f"grant it to the user, for instance with 'pveum acl modify / --users {token_id.partition('!')[0]} --roles "
         f"PVEAuditor', and where the token's privileges are separated (privsep 1) also with '--tokens {token_id}'."
-        if found["privilege"].endswith(".Audit")
+        if match["privilege"].endswith(".Audit")
         else f"add it to a role of its own, for instance with 'pveum role modify ROLE --append --privs "
-        f"{found['privilege'].partition('|')[0]}'."
+        f"{match['privilege'].partition('|')[0]}'."
     )
-    return ProxmoxForbidden(f"{lacks}; {hint}", privilege=found["privilege"], path=found["path"], **details)
+    return ProxmoxForbidden(f"{lacks}; {hint}", privilege=match["privilege"], path=match["path"], **details)

@@ -3,34 +3,34 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from nanny_ops.machine.proxmox.guest import whole
+from nanny_ops.machine.proxmox.guest import to_int
 
 Entry = Mapping[str, Any]
 Body = dict[str, Any]
 
 #: Status of a successful task, and prefix of the status of one with warnings.
-WELL, WARNED = "OK", "WARNINGS"
+TASK_OK, TASK_WARNINGS = "OK", "WARNINGS"
 
 
 def jobs(entries: Sequence[Entry]) -> list[Body]:
     """Return the backup jobs."""
-    found = [
+    rows = [
         {
             "id": str(entry["id"]),
-            "enabled": bool(whole(entry.get("enabled", 1))),
+            "enabled": bool(to_int(entry.get("enabled", 1))),
             "schedule": str(entry.get("schedule") or _old_schedule(entry)),
             "storage": str(entry.get("storage") or ""),
             "node": str(entry.get("node") or ""),
             "mode": str(entry.get("mode") or ""),
             "pool": str(entry.get("pool") or ""),
-            "everything": bool(whole(entry.get("all"))),
+            "everything": bool(to_int(entry.get("all"))),
             "guests": _vmids(entry.get("vmid")),
             "exclude": _vmids(entry.get("exclude")),
-            "next_run": whole(entry.get("next-run")),
+            "next_run": to_int(entry.get("next-run")),
         }
         for entry in entries
     ]
-    return sorted(found, key=lambda item: str(item["id"]))[:1024]
+    return sorted(rows, key=lambda item: str(item["id"]))[:1024]
 
 
 def _ha_groups(entry: Entry, rules: Sequence[Entry]) -> list[str]:
@@ -41,7 +41,7 @@ def _ha_groups(entry: Entry, rules: Sequence[Entry]) -> list[str]:
 
 def ha(entries: Sequence[Entry], rules: Sequence[Entry] = ()) -> list[Body]:
     """Return the entries of the HA status; without managed resources only quorum is listed."""
-    found = [
+    rows = [
         {
             "id": str(entry["id"]),
             "kind": str(entry.get("type") or ""),
@@ -52,7 +52,7 @@ def ha(entries: Sequence[Entry], rules: Sequence[Entry] = ()) -> list[Body]:
         }
         for entry in entries
     ]
-    return sorted(found, key=lambda item: (item["kind"], item["id"]))[:10_000]
+    return sorted(rows, key=lambda item: (item["kind"], item["id"]))[:10_000]
 
 
 def ceph(entry: Entry) -> Body:
@@ -63,11 +63,11 @@ def ceph(entry: Entry) -> Body:
     return {
         "health": str(health.get("status") or ""),
         "checks": sorted(f"{name}: {_summary(check)}"[:4096] for name, check in checks.items())[:64],
-        "osds": whole(osds.get("num_osds")),
-        "osds_up": whole(osds.get("num_up_osds")),
-        "osds_in": whole(osds.get("num_in_osds")),
-        "degraded_objects": whole(places.get("degraded_objects")),
-        "misplaced_objects": whole(places.get("misplaced_objects")),
+        "osds": to_int(osds.get("num_osds")),
+        "osds_up": to_int(osds.get("num_up_osds")),
+        "osds_in": to_int(osds.get("num_in_osds")),
+        "degraded_objects": to_int(places.get("degraded_objects")),
+        "misplaced_objects": to_int(places.get("misplaced_objects")),
         "used": places.get("bytes_used"),
         "total": places.get("bytes_total"),
     }
@@ -75,13 +75,13 @@ def ceph(entry: Entry) -> Body:
 
 def votes(entries: Sequence[Entry]) -> dict[str, int]:
     """Return the votes of each node."""
-    return {str(entry.get("name") or entry["node"]): whole(entry.get("quorum_votes", 1)) for entry in entries}
+    return {str(entry.get("name") or entry["node"]): to_int(entry.get("quorum_votes", 1)) for entry in entries}
 
 
 def failed(entry: Entry) -> bool:
     """Return whether a task has failed; a running one has no end and no status yet."""
     status = str(entry.get("status") or "")
-    return bool(entry.get("endtime")) and status != WELL and not status.startswith(WARNED)
+    return bool(entry.get("endtime")) and status != TASK_OK and not status.startswith(TASK_WARNINGS)
 
 
 def task(entry: Entry) -> Body:
@@ -92,8 +92,8 @@ def task(entry: Entry) -> Body:
         "kind": str(entry.get("type") or ""),
         "id": str(entry.get("id") or "")[:255],
         "user": str(entry.get("user") or ""),
-        "start": whole(entry.get("starttime")),
-        "end": whole(entry.get("endtime")),
+        "start": to_int(entry.get("starttime")),
+        "end": to_int(entry.get("endtime")),
         "status": str(entry.get("status") or "")[:4096],
     }
 

@@ -13,7 +13,7 @@ import msgspec
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxGone
 from nanny_ops.machine.proxmox import facts, guest
-from nanny_ops.machine.proxmox.data_quality import Line, of_error
+from nanny_ops.machine.proxmox.data_quality import Quality, of_error
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs, Stamp
 from nanny_ops.machine.proxmox.sections import Get
 
@@ -23,20 +23,20 @@ TURNS = 12
 _WATCHED = ("name", "node", "status", "maxcpu", "maxmem", "maxdisk", "tags", "template", "lock", "pool", "hastate")
 
 #: State of a guest that left its node during the cycle.
-UNREAD = Line("failed", reason="The guest left its node while it was being read.")
+UNREAD = Quality("failed", reason="The guest left its node while it was being read.")
 
 Entry = Mapping[str, Any]
 Key = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class CachedConfig:
     """A configuration as JSON; it counts as unchanged while ``mark`` is the same."""
 
     mark: Any
     conf: bytes
     snapshots: bytes
-    line: Line
+    line: Quality
 
 
 class Configs:
@@ -44,7 +44,7 @@ class Configs:
 
     def __init__(self) -> None:
         """Start with an empty cache."""
-        self._known: dict[Key, Known] = {}
+        self._known: dict[Key, CachedConfig] = {}
 
     def read_files(self, rows: Iterable[Entry], files: Pmxcfs, wall: float) -> list[Entry]:
         """Read the files that have changed; return the rows of guests whose files cannot be read."""
@@ -55,7 +55,7 @@ class Configs:
                 stamp = files.stamp(node, kind, vmid)
                 known = self._known.get((kind, vmid))
                 if known is not None and stamp.same(known.mark):
-                    self._known[kind, vmid] = replace(known, line=Line("ok", wall, "pmxcfs"))
+                    self._known[kind, vmid] = replace(known, line=Quality("ok", wall, "pmxcfs"))
                 else:
                     self._read(files, node, kind, vmid, stamp, wall)
             except ProxmoxGone:
@@ -68,15 +68,15 @@ class Configs:
         self, rows: Iterable[Entry], get: Callable[[str], Get], cycle: int, touched: Collection[int]
     ) -> dict[Key, Callable[[], Any]]:
         """Return the calls for the configurations that may have changed."""
-        found: dict[Key, Callable[[], Any]] = {}
+        calls: dict[Key, Callable[[], Any]] = {}
         for row in rows:
             kind, vmid = str(row["type"]), int(row["vmid"])
             known = self._known.get((kind, vmid))
             same = known is not None and known.mark == _mark(row) and known.line.state in {"ok", "forbidden"}
             if not same or vmid in touched or vmid % TURNS == cycle % TURNS:
                 path = f"nodes/{row['node']}/{kind}/{vmid}/config"
-                found[kind, vmid] = partial(get(str(row["node"])), path, current=1)
-        return found
+                calls[kind, vmid] = partial(get(str(row["node"])), path, current=1)
+        return calls
 
     def store(self, rows: Iterable[Entry], answers: Mapping[Key, Any], wall: float) -> None:
         """Store responses; after an error the old configuration is kept, except if a privilege is missing."""
@@ -90,12 +90,14 @@ class Configs:
             elif isinstance(answer, ProxmoxError):
                 last = None if isinstance(answer, ProxmoxForbidden) else self._known.get(key)
                 line = of_error(answer, last.line.at if last and last.conf else 0.0)
-                self._known[key] = Known(_mark(row), last.conf if last else b"", last.snapshots if last else b"", line)
+                self._known[key] = CachedConfig(
+                    _mark(row), last.conf if last else b"", last.snapshots if last else b"", line
+                )
             elif answer is not None:
                 conf = msgspec.json.encode(facts.relevant(key[0], answer))
-                self._known[key] = Known(_mark(row), conf, b"", Line("ok", wall))
+                self._known[key] = CachedConfig(_mark(row), conf, b"", Quality("ok", wall))
 
-    def of(self, kind: str, vmid: int) -> tuple[dict[str, Any] | None, list[Any] | None, Line]:
+    def of(self, kind: str, vmid: int) -> tuple[dict[str, Any] | None, list[Any] | None, Quality]:
         """Return a guest's configuration and, if read from a file, its snapshots; None means unknown."""
         known = self._known.get((kind, vmid))
         if known is None:
@@ -112,13 +114,13 @@ class Configs:
         self._known = {key: known for key, known in self._known.items() if key in keys}
 
     def _read(self, files: Pmxcfs, node: str, kind: str, vmid: int, stamp: Stamp, wall: float) -> None:
-        found = files.read(node, kind, vmid)
-        entries: Sequence[Entry] = [{"name": name, **section} for name, section in found.snapshots.items()]
-        self._known[kind, vmid] = Known(
+        config = files.read(node, kind, vmid)
+        entries: Sequence[Entry] = [{"name": name, **section} for name, section in config.snapshots.items()]
+        self._known[kind, vmid] = CachedConfig(
             stamp,
-            msgspec.json.encode(facts.relevant(kind, found.current)),
+            msgspec.json.encode(facts.relevant(kind, config.current)),
             msgspec.json.encode(guest.snapshots(entries)),
-            Line("ok", wall, "pmxcfs"),
+            Quality("ok", wall, "pmxcfs"),
         )
 
 

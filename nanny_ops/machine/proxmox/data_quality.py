@@ -17,7 +17,7 @@ _ONE_GUEST = re.compile(r"/vms/\d+")
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class Quality:
     """The state of an object in a section; ``at`` in seconds since 1970, 0 if it was never read."""
 
     state: str
@@ -26,18 +26,18 @@ class Line:
     privilege: str = ""
     reason: str = ""
 
-    def unasked(self, reason: str) -> "Line":
+    def not_queried(self, reason: str) -> "Quality":
         """Return the line for an object that cannot be queried now: ``stale`` if it was read, else ``failed``."""
         if self.state == "ok":
             return replace(self, state="stale", reason=reason)
         return replace(self, reason=reason) if self.state == "failed" else self
 
 
-def of_error(error: ProxmoxError, at: float = 0.0) -> Line:
+def of_error(error: ProxmoxError, at: float = 0.0) -> Quality:
     """Return the line for an object that could not be read; ``at`` is when it was last read, or 0."""
     if isinstance(error, ProxmoxForbidden):
-        return Line("forbidden", at, privilege=str(error.details.get("privilege", "")), reason=error.message[:1000])
-    return Line("stale" if at else "failed", at, reason=error.message[:1000])
+        return Quality("forbidden", at, privilege=str(error.details.get("privilege", "")), reason=error.message[:1000])
+    return Quality("stale" if at else "failed", at, reason=error.message[:1000])
 
 
 class DataQuality:
@@ -45,9 +45,9 @@ class DataQuality:
 
     def __init__(self) -> None:
         """Start empty; an object without a line was not queried."""
-        self._lines: dict[str, dict[str, Line]] = {}
+        self._lines: dict[str, dict[str, Quality]] = {}
 
-    def note(self, section: str, resource: str, line: Line) -> None:
+    def note(self, section: str, resource: str, line: Quality) -> None:
         """Set the line of an object; an empty name stands for the whole section."""
         self._lines.setdefault(section, {})[resource] = line
 
@@ -59,14 +59,14 @@ class DataQuality:
 
     def facts(self) -> list[dict[str, Any]]:
         """Return the facts for the report; the most common state of a section becomes the section's own line."""
-        found: list[dict[str, Any]] = []
+        facts: list[dict[str, Any]] = []
         for section, lines in sorted(self._lines.items()):
-            found += _rolled_up(section, lines)
-        return found[:LINES]
+            facts += _rolled_up(section, lines)
+        return facts[:LINES]
 
     def problems(self) -> list[str]:
         """Return a sentence for each reason why data is unknown, for the log."""
-        found: dict[str, None] = {}
+        problems: dict[str, None] = {}
         for section, lines in sorted(self._lines.items()):
             alike: dict[tuple[str, ...], list[str]] = {}
             for line in lines.values():
@@ -74,14 +74,14 @@ class DataQuality:
                     alike.setdefault(_kind(line), []).append(line.reason)
             for (state, *_), reasons in alike.items():
                 if len(reasons) == 1:
-                    found[reasons[0]] = None
+                    problems[reasons[0]] = None
                 else:
                     first = _ONE_GUEST.sub("/vms", reasons[0]) if state == "forbidden" else reasons[0]
-                    found[f"{first} ({len(reasons)} times in {section})"] = None
-        return list(found)[:100]
+                    problems[f"{first} ({len(reasons)} times in {section})"] = None
+        return list(problems)[:100]
 
 
-def _rolled_up(section: str, lines: dict[str, Line]) -> list[dict[str, Any]]:
+def _rolled_up(section: str, lines: dict[str, Quality]) -> list[dict[str, Any]]:
     kind = _kind_and_reason if len({line.reason for line in lines.values()}) <= REASONS else _kind
     alike = Counter(kind(line) for resource, line in lines.items() if resource)
     if "" in lines or not alike:
@@ -93,15 +93,15 @@ def _rolled_up(section: str, lines: dict[str, Line]) -> list[dict[str, Any]]:
     return [_fact(section, "", oldest), *(_fact(section, resource, line) for resource, line in others)]
 
 
-def _kind(line: Line) -> tuple[str, ...]:
+def _kind(line: Quality) -> tuple[str, ...]:
     return line.state, line.source, line.privilege
 
 
-def _kind_and_reason(line: Line) -> tuple[str, ...]:
+def _kind_and_reason(line: Quality) -> tuple[str, ...]:
     return (*_kind(line), line.reason)
 
 
-def _fact(section: str, resource: str, line: Line) -> dict[str, Any]:
+def _fact(section: str, resource: str, line: Quality) -> dict[str, Any]:
     return {
         "section": section,
         "object": resource,

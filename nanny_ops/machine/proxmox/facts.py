@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from nanny_ops.machine.proxmox.guest import tags, whole
+from nanny_ops.machine.proxmox.guest import tags, to_int
 from nanny_ops.machine.proxmox.row import number
 
 Entry = Mapping[str, Any]
@@ -141,13 +141,13 @@ def _common(resource: Entry, prefix: str) -> dict[str, Any]:
         "status": str(resource.get("status") or "unknown"),
         "vmid": int(resource["vmid"]),
         "node": str(resource["node"]),
-        "uptime": whole(resource.get("uptime")),
+        "uptime": to_int(resource.get("uptime")),
         "cpu_cores": number(resource.get("maxcpu")),
         "memory_mb": None if memory is None else int(memory) // _MIB,
         "tags": tags(str(resource.get("tags") or "")),
         "pool": str(resource.get("pool") or ""),
         "lock": str(resource.get("lock") or ""),
-        "template": bool(whole(resource.get("template"))),
+        "template": bool(to_int(resource.get("template"))),
         "ha_state": str(resource.get("hastate") or ""),
     }
 

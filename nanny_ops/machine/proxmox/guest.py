@@ -14,10 +14,10 @@ SNAPSHOTS, ADDRESSES, FILESYSTEMS = 1024, 256, 256
 
 def snapshots(entries: Sequence[Entry]) -> list[Body]:
     """Return a guest's snapshots, oldest first, without the API's entry ``current``."""
-    found = [
+    rows = [
         {
             "name": str(entry.get("name") or ""),
-            "at": whole(entry.get("snaptime")),
+            "at": to_int(entry.get("snaptime")),
             "parent": str(entry.get("parent") or ""),
             "description": str(entry.get("description") or "")[:4096],
             "vmstate": bool(entry.get("vmstate")),
@@ -25,38 +25,38 @@ def snapshots(entries: Sequence[Entry]) -> list[Body]:
         for entry in entries
         if entry.get("name") != "current"
     ]
-    return sorted(found, key=lambda snapshot: (snapshot["at"], snapshot["name"]))[:SNAPSHOTS]
+    return sorted(rows, key=lambda snapshot: (snapshot["at"], snapshot["name"]))[:SNAPSHOTS]
 
 
 def replications(entries: Sequence[Entry]) -> dict[int, list[Body]]:
     """Return the replication jobs of a node's guests by guest ID."""
-    found: dict[int, list[Body]] = {}
+    by_vmid: dict[int, list[Body]] = {}
     for entry in sorted(entries, key=lambda entry: str(entry.get("id"))):
         job = {
             "id": str(entry.get("id") or ""),
             "target": str(entry.get("target") or ""),
             "schedule": str(entry.get("schedule") or ""),
-            "disabled": bool(whole(entry.get("disable"))),
-            "last_sync": whole(entry.get("last_sync")),
-            "next_sync": whole(entry.get("next_sync")),
-            "fail_count": whole(entry.get("fail_count")),
+            "disabled": bool(to_int(entry.get("disable"))),
+            "last_sync": to_int(entry.get("last_sync")),
+            "next_sync": to_int(entry.get("next_sync")),
+            "fail_count": to_int(entry.get("fail_count")),
             "error": str(entry.get("error") or "").strip()[:4096],
         }
-        found.setdefault(whole(entry.get("guest")), []).append(job)
-    return found
+        by_vmid.setdefault(to_int(entry.get("guest")), []).append(job)
+    return by_vmid
 
 
 def newest_backups(contents: Iterable[Entry]) -> dict[int, Body]:
     """Return the newest backup of each guest, from the lists of all storages."""
-    found: dict[int, Body] = {}
+    by_vmid: dict[int, Body] = {}
     for entry in contents:
-        vmid, at = whole(entry.get("vmid")), whole(entry.get("ctime"))
+        vmid, at = to_int(entry.get("vmid")), to_int(entry.get("ctime"))
         if not vmid or entry.get("content", "backup") != "backup":
             continue
-        if vmid not in found or found[vmid]["last_at"] < at:
-            size = whole(entry.get("size"))
-            found[vmid] = {"last_at": at, "last_volume": str(entry.get("volid") or ""), "last_size": size}
-    return found
+        if vmid not in by_vmid or by_vmid[vmid]["last_at"] < at:
+            size = to_int(entry.get("size"))
+            by_vmid[vmid] = {"last_at": at, "last_volume": str(entry.get("volid") or ""), "last_size": size}
+    return by_vmid
 
 
 def agent_off(reason: str) -> Body:
@@ -77,8 +77,8 @@ def agent(osinfo: Entry, hostname: Entry, filesystems: Sequence[Entry]) -> Body:
             {
                 "mountpoint": str(item.get("mountpoint") or ""),
                 "type": str(item.get("type") or ""),
-                "total": whole(item.get("total-bytes")),
-                "used": whole(item.get("used-bytes")),
+                "total": to_int(item.get("total-bytes")),
+                "used": to_int(item.get("used-bytes")),
             }
             for item in filesystems[:FILESYSTEMS]
         ],
@@ -90,7 +90,7 @@ def addresses(interfaces: Sequence[Entry] | None, conf: Entry | None = None) -> 
 
     ``conf`` is the guest's configuration; without it interfaces are only matched by name.
     """
-    return guest_address.reached_at(interfaces or [], conf or {})[:ADDRESSES]
+    return guest_address.reachable_addresses(interfaces or [], conf or {})[:ADDRESSES]
 
 
 def tags(text: str) -> str:
@@ -98,7 +98,7 @@ def tags(text: str) -> str:
     return ";".join(sorted({tag for tag in text.replace(",", ";").replace(" ", ";").split(";") if tag}))
 
 
-def whole(value: Any) -> int:
+def to_int(value: Any) -> int:
     """Convert a number, also from text or a fraction, to an integer; 0 if it is missing or invalid."""
     try:
         return max(0, int(float(value))) if value is not None else 0

@@ -27,7 +27,7 @@ class Card:
     fixed: tuple[str, ...]
 
 
-def reached_at(interfaces: Sequence[Entry], conf: Entry) -> list[str]:
+def reachable_addresses(interfaces: Sequence[Entry], conf: Entry) -> list[str]:
     """Return the addresses at which other machines reach a guest, the best one first.
 
     ``interfaces`` come from the API or the guest agent, ``conf`` is the guest's configuration. The device with the
@@ -40,13 +40,13 @@ def reached_at(interfaces: Sequence[Entry], conf: Entry) -> list[str]:
         key=lambda address: _rank(address, given),
     )
     outside = [address for address in ranked if _kind(address, given) != _ENGINE]
-    found = [text for item in outside or ranked for text in _texts(item, given) if address.is_usable(text)]
-    return list(dict.fromkeys(found))
+    addresses = [text for item in outside or ranked for text in _texts(item, given) if address.is_usable(text)]
+    return list(dict.fromkeys(addresses))
 
 
 def cards(conf: Entry) -> list[Card]:
     """Return a guest's network devices, the one with the default gateway first if it is known."""
-    found = []
+    result = []
     for key, value in conf.items():
         if number := _NET.fullmatch(key):
             # The addresses of a VM are in ipconfig keys, if cloud-init sets them.
@@ -54,11 +54,11 @@ def cards(conf: Entry) -> list[Card]:
             mac = next((text for text in options.values() if _MAC.fullmatch(text)), "").lower()
             own = (options[name] for name in ("ip", "ip6") if "/" in options.get(name, ""))
             fixed = tuple(text.partition("/")[0].lower() for text in own)
-            found.append((_way_out(options, fixed), int(number[1]), Card(options.get("name", ""), mac, fixed)))
-    return [card for _, _, card in sorted(found, key=lambda address: address[:2])]
+            result.append((_gateway_rank(options, fixed), int(number[1]), Card(options.get("name", ""), mac, fixed)))
+    return [card for _, _, card in sorted(result, key=lambda address: address[:2])]
 
 
-def _way_out(options: Mapping[str, str], fixed: Sequence[str]) -> int:
+def _gateway_rank(options: Mapping[str, str], fixed: Sequence[str]) -> int:
     """Return the rank of a device: 0 with a gateway, 1 with DHCP, 2 with a static address only, 3 if disabled."""
     if options.get("link_down") == "1":
         return 3

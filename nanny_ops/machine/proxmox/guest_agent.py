@@ -27,14 +27,14 @@ from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.protocol.guest import agent_lacks
 
 #: Maximum number of characters of a file's content, and of a program's input, in a call.
-LONGEST_CONTENT, LONGEST_INPUT = 61_440, 65_536
+MAX_CONTENT, MAX_INPUT = 61_440, 65_536
 #: Bytes of a file that are written with one call; the content is sent as base64.
-WRITTEN = LONGEST_CONTENT // 4 * 3
+WRITTEN = MAX_CONTENT // 4 * 3
 #: Bytes of a file read per call where offsets are supported (9.x and later): a multiple of three below the agent's
 #: limit of 1 MiB. 8.x returns the first 16 MiB at once.
-READ, LONGEST_FILE = 786_432, 16 * 1024 * 1024
+READ, MAX_FILE = 786_432, 16 * 1024 * 1024
 #: First and maximum seconds between two status requests.
-FIRST_PAUSE, LONGEST_PAUSE = 0.1, 2.0
+FIRST_PAUSE, MAX_PAUSE = 0.1, 2.0
 #: Seconds between two pings, and time limit of short commands in the guest.
 PING, COMMAND_TIMEOUT = 2.0, 60.0
 #: Status with which Proxmox VE reports that the worker process of the call died.
@@ -86,8 +86,8 @@ def run(api: Api, guest: Guest, argv: Sequence[str], *, seconds: float, stdin: s
     """
     if isinstance(argv, str) or not argv:
         raise ValidationFailed("argv must be a list with the program and its arguments.", field="argv")
-    if not stdin.isascii() or len(stdin) > LONGEST_INPUT:
-        raise ValidationFailed(f"stdin must be ASCII with at most {LONGEST_INPUT} characters.", field="stdin")
+    if not stdin.isascii() or len(stdin) > MAX_INPUT:
+        raise ValidationFailed(f"stdin must be ASCII with at most {MAX_INPUT} characters.", field="stdin")
     pid = _begin(api, guest, argv, stdin)
     until, pause = pace.tick() + seconds, FIRST_PAUSE
     while True:
@@ -96,8 +96,8 @@ def run(api: Api, guest: Guest, argv: Sequence[str], *, seconds: float, stdin: s
             return _ended(status)
         if pace.tick() >= until:
             raise GuestProgramUnfinished(f"{argv[0]} in {guest} has not ended after {seconds:.0f} s.", pid=pid)
-        pace.sleep(min(pause * (0.75 + pace.dice() / 2), max(0.05, until - pace.tick())))
-        pause = min(pause * 1.5, LONGEST_PAUSE)
+        pace.sleep(min(pause * (0.75 + pace.random() / 2), max(0.05, until - pace.tick())))
+        pause = min(pause * 1.5, MAX_PAUSE)
 
 
 def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = PACE) -> None:
@@ -120,7 +120,7 @@ def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = P
         raise GuestFileDamaged(f"{path} in {guest} differs from the data that was written.", path=path)
 
 
-def read_file(api: Api, guest: Guest, path: str, *, most: int = LONGEST_FILE) -> bytes:
+def read_file(api: Api, guest: Guest, path: str, *, most: int = MAX_FILE) -> bytes:
     """Return a file's content, read in pieces where Proxmox VE can do that.
 
     Raises GuestFileDamaged for one of more than ``most`` bytes, GuestAgentError for one that cannot be read, and what
@@ -203,7 +203,7 @@ def _read_whole(api: Api, guest: Guest, path: str, most: int) -> bytes:
         raise _unreadable(error, guest, path) from error
     content = _bytes(str(answer.get("content", "")))
     if answer.get("truncated") or len(content) > most:
-        raise GuestFileDamaged(f"{path} in {guest} has more than {min(most, LONGEST_FILE)} bytes.", path=path)
+        raise GuestFileDamaged(f"{path} in {guest} has more than {min(most, MAX_FILE)} bytes.", path=path)
     return content
 
 

@@ -40,30 +40,30 @@ def check(guest: Guest, status: Mapping[str, Any]) -> None:
         )
 
 
-def wanted(api: Api, guest: Guest) -> str:
+def requested_state(api: Api, guest: Guest) -> str:
     """Return the requested state of a managed guest: ``started``, ``stopped`` or ``disabled``.
 
     Raises ProxmoxError.
     """
-    found = str(api.get(f"cluster/ha/resources/{guest.sid}").get("state") or "started")
-    return "started" if found == "enabled" else found
+    requested = str(api.get(f"cluster/ha/resources/{guest.sid}").get("state") or "started")
+    return "started" if requested == "enabled" else requested
 
 
-def put_back(api: Api, guest: Guest, before: str, *, pace: Pace = PACE, here: Api | None = None) -> None:
+def restore_state(api: Api, guest: Guest, before: str, *, pace: Pace = PACE, local_api: Api | None = None) -> None:
     """Restore the requested state of a managed guest after a start or stop. Raises ProxmoxError.
 
     The required privilege (Sys.Console) also allows a shell on each node, so the tokens of jobs do not have it. In that
-    case ``here`` is used, the API of this node as root.
+    case ``local_api`` is used, the API of this node as root.
     """
-    if wanted(api, guest) == before and state(_status(api, guest)) != FAILED:
+    if requested_state(api, guest) == before and state(_status(api, guest)) != FAILED:
         return
     try:
-        _want(api, guest, before, pace)
+        _request_state(api, guest, before, pace)
     except ProxmoxForbidden:
-        _want(here or Pvesh(), guest, before, pace)
+        _request_state(local_api or Pvesh(), guest, before, pace)
 
 
-def _want(api: Api, guest: Guest, wish: str, pace: Pace) -> None:
+def _request_state(api: Api, guest: Guest, requested: str, pace: Pace) -> None:
     """Request a state; the state ``error`` is cleared first, which only ``disabled`` does."""
     path = f"cluster/ha/resources/{guest.sid}"
     if state(_status(api, guest)) == FAILED:
@@ -73,8 +73,8 @@ def _want(api: Api, guest: Guest, wish: str, pace: Pace) -> None:
             if pace.tick() >= until:
                 raise TaskUnfinished(f"The HA manager has not cleared the error of {guest} after {ROUNDS:.0f} s.")
             pace.sleep(PAUSE)
-    if wanted(api, guest) != wish:
-        api.put(path, state=wish)
+    if requested_state(api, guest) != requested:
+        api.put(path, state=requested)
 
 
 def _status(api: Api, guest: Guest) -> dict[str, Any]:

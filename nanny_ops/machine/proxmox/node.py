@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from nanny_ops.machine.proxmox.guest import whole
+from nanny_ops.machine.proxmox.guest import to_int
 
 Entry = Mapping[str, Any]
 Body = dict[str, Any]
@@ -42,7 +42,7 @@ def usage(node: str, entry: Entry) -> Body:
     return {
         "node": node,
         "status": "online",
-        "uptime": whole(entry.get("uptime")),
+        "uptime": to_int(entry.get("uptime")),
         "cpu": entry.get("cpu"),
         "cpus": (entry.get("cpuinfo") or {}).get("cpus"),
         "mem": memory.get("used"),
@@ -66,8 +66,10 @@ def subscription(entry: Entry) -> Body:
 
 def versions(entries: Sequence[Entry]) -> Body:
     """Return the versions of the installed packages in :data:`PACKAGES`."""
-    found = {str(entry["Package"]): str(entry.get("OldVersion") or "") for entry in entries if entry.get("OldVersion")}
-    return {"versions": {name: found[name] for name in sorted(found) if name in PACKAGES}}
+    installed = {
+        str(entry["Package"]): str(entry.get("OldVersion") or "") for entry in entries if entry.get("OldVersion")
+    }
+    return {"versions": {name: installed[name] for name in sorted(installed) if name in PACKAGES}}
 
 
 def updates(entries: Sequence[Entry]) -> Body:
@@ -77,13 +79,13 @@ def updates(entries: Sequence[Entry]) -> Body:
 
 def disks(entries: Sequence[Entry]) -> Body:
     """Return a node's disks with their SMART status."""
-    found = [
+    rows = [
         {
             "path": str(entry.get("devpath") or ""),
             "model": _known(entry.get("model")),
             "serial": _known(entry.get("serial")),
             "type": _known(entry.get("type")),
-            "size": whole(entry.get("size")),
+            "size": to_int(entry.get("size")),
             "used_for": str(entry.get("used") or ""),
             "health": str(entry.get("health") or "").upper(),
             "wearout": _percent(entry.get("wearout")),
@@ -91,42 +93,42 @@ def disks(entries: Sequence[Entry]) -> Body:
         for entry in entries
         if entry.get("devpath")
     ]
-    return {"disks": sorted(found, key=lambda item: str(item["path"]))[:1024]}
+    return {"disks": sorted(rows, key=lambda item: str(item["path"]))[:1024]}
 
 
 def zfs(entries: Sequence[Entry]) -> Body:
     """Return a node's ZFS pools."""
-    found = [
+    rows = [
         {
             "name": str(entry["name"]),
             "health": str(entry.get("health") or ""),
-            "size": whole(entry.get("size")),
-            "allocated": whole(entry.get("alloc")),
+            "size": to_int(entry.get("size")),
+            "allocated": to_int(entry.get("alloc")),
             "fragmentation": _percent(entry.get("frag")),
         }
         for entry in entries
     ]
-    return {"zfs": sorted(found, key=lambda item: str(item["name"]))[:256]}
+    return {"zfs": sorted(rows, key=lambda item: str(item["name"]))[:256]}
 
 
 def certificates(entries: Sequence[Entry]) -> Body:
     """Return a node's certificates and when they expire."""
-    found = [
+    rows = [
         {
             "file": str(entry["filename"]),
             "subject": str(entry.get("subject") or "")[:4096],
             "fingerprint": str(entry.get("fingerprint") or ""),
-            "expires": whole(entry.get("notafter")),
+            "expires": to_int(entry.get("notafter")),
         }
         for entry in entries
         if entry.get("filename")
     ]
-    return {"certificates": sorted(found, key=lambda item: str(item["file"]))[:64]}
+    return {"certificates": sorted(rows, key=lambda item: str(item["file"]))[:64]}
 
 
 def services(entries: Sequence[Entry]) -> Body:
     """Return the services that Proxmox VE monitors, without those that are not installed."""
-    found = [
+    rows = [
         {
             "name": str(entry["service"]),
             "state": str(entry.get("state") or ""),
@@ -135,12 +137,12 @@ def services(entries: Sequence[Entry]) -> Body:
         for entry in entries
         if entry.get("unit-state") != "not-found"
     ]
-    return {"services": sorted(found, key=lambda item: item["name"])[:256]}
+    return {"services": sorted(rows, key=lambda item: item["name"])[:256]}
 
 
 def clock(entry: Entry, ours: float) -> Body:
     """Return a node's time zone and by how many seconds its clock is ahead of ours; 0 up to :data:`CLOCK`."""
-    offset = whole(entry.get("time")) - ours
+    offset = to_int(entry.get("time")) - ours
     return {"timezone": str(entry.get("timezone") or ""), "clock_offset": round(offset) if abs(offset) > CLOCK else 0.0}
 
 

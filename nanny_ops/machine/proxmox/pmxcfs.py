@@ -25,7 +25,7 @@ CA, CERTIFICATES = "pve-root-ca.pem", ("pveproxy-ssl.pem", "pve-ssl.pem")
 _PEM = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
-def is_here(url: str) -> bool:
+def is_local(url: str) -> bool:
     """Return whether a URL names this machine by host name or IP address; there is no DNS lookup."""
     host = (urlsplit(url).hostname or "").rstrip(".")
     try:
@@ -77,19 +77,19 @@ class Pmxcfs:
     def certificates(self) -> list[bytes]:
         """Return the certificates that this node's API may use, in DER; unreadable ones are skipped."""
         folder = self._root / "nodes" / (self.node() or os.uname().nodename.partition(".")[0])
-        found = (_first_certificate(folder / name) for name in CERTIFICATES)
-        return [item for item in found if item]
+        certificates = (_first_certificate(folder / name) for name in CERTIFICATES)
+        return [item for item in certificates if item]
 
     def stamp(self, node: str, kind: str, vmid: int) -> Stamp:
         """Return time and size of a guest's file. Raises ProxmoxGone, ProxmoxError."""
         try:
-            found = self._path(node, kind, vmid).stat()
+            stat = self._path(node, kind, vmid).stat()
         except FileNotFoundError:
             raise ProxmoxGone(f"{kind}/{vmid} has no configuration on {node}.") from None
         except OSError as error:
             raise ProxmoxError(f"{self._path(node, kind, vmid)} cannot be read: {error.strerror}.") from None
-        age = self._now() - found.st_mtime
-        return Stamp(found.st_mtime_ns, found.st_size, not -SETTLED < age < SETTLED)
+        age = self._now() - stat.st_mtime
+        return Stamp(stat.st_mtime_ns, stat.st_size, not -SETTLED < age < SETTLED)
 
     def read(self, node: str, kind: str, vmid: int) -> GuestConf:
         """Read and parse a guest's file. Raises ProxmoxGone, ProxmoxError."""
@@ -109,7 +109,7 @@ class Pmxcfs:
 def _first_certificate(path: Path) -> bytes:
     """Return the first certificate of a file, which intermediate certificates may follow; empty if there is none."""
     try:
-        found = _PEM.search(path.read_text("utf-8", "replace"))
-        return ssl.PEM_cert_to_DER_cert(found.group()) if found else b""
+        match = _PEM.search(path.read_text("utf-8", "replace"))
+        return ssl.PEM_cert_to_DER_cert(match.group()) if match else b""
     except (OSError, ValueError):
         return b""

@@ -53,7 +53,7 @@ def start(api: Api, guest: Guest, *, seconds: float = START, pace: Pace = PACE) 
         end = follow(api, Upid.parse(api.post(f"{guest.path}/status/start")), seconds, pace=pace)
     except GuestRunning:
         return None
-    _arrive(api, guest, "running", end, seconds, pace)
+    _confirm_state(api, guest, "running", end, seconds, pace)
     return end
 
 
@@ -88,28 +88,28 @@ def reboot(
     timeout: int = SHUTDOWN,
     force: bool = False,
     pace: Pace = PACE,
-    begun: Callable[[], None] = lambda: None,
+    on_start: Callable[[], None] = lambda: None,
 ) -> None:
     """Reboot a running guest and check that it has restarted; it gets ``timeout`` seconds to shut down.
 
     With ``force`` a container is killed after that time. Proxmox VE's own reboot always does so; therefore a container
-    is shut down and started separately without ``force``. ``begun`` is called after all checks have passed.
+    is shut down and started separately without ``force``. ``on_start`` is called after all checks have passed.
 
     Raises GuestLocked, GuestStopped and NoQuorum before anything is done; GuestLeftStopped when it did not come back;
     TaskFailed (it did not shut down), TaskUnfinished and what the client raises.
     """
     now = ready(api, guest)
-    before = ha.wanted(api, guest) if ha.manages(now) else ""
-    begun()
+    before = ha.requested_state(api, guest) if ha.manages(now) else ""
+    on_start()
     try:
         if force or guest.kind == "qemu":
-            _reboot_at_once(api, guest, now, timeout, pace)
+            _reboot_by_task(api, guest, now, timeout, pace)
         else:
             shutdown(api, guest, timeout=timeout, pace=pace)
             _start_again(api, guest, pace)
     finally:
         if before:
-            _put_back(api, guest, before, pace)
+            _restore_ha_state(api, guest, before, pace)
 
 
 def ready(api: Api, guest: Guest) -> dict[str, Any]:
@@ -123,7 +123,7 @@ def ready(api: Api, guest: Guest) -> dict[str, Any]:
     if now.get("status") != "running":
         raise GuestStopped(f"The {guest} is not running.")
     ha.check(guest, now)
-    if not quorum.has(api):
+    if not quorum.is_quorate(api):
         raise NoQuorum(f"The cluster has no quorum; a reboot would leave the {guest} stopped.")
     return now
 
@@ -136,11 +136,11 @@ def await_idle(api: Api, guest: Guest, seconds: float, *, pace: Pace = PACE) -> 
     """
     until = pace.tick() + seconds
     while True:
-        why = busy(api, guest)
-        if not why:
+        reason = busy(api, guest)
+        if not reason:
             return
         if pace.tick() >= until:
-            raise GuestLocked(f"The {guest} is still busy after {seconds:.0f} s: {why}.")
+            raise GuestLocked(f"The {guest} is still busy after {seconds:.0f} s: {reason}.")
         pace.sleep(PAUSE)
 
 
@@ -160,13 +160,13 @@ def _down(api: Api, guest: Guest, verb: str, parameters: dict[str, int], seconds
         end = follow(api, upid, seconds, pace=pace)
     except GuestStopped:
         return None
-    _arrive(api, guest, "stopped", end, 2 * seconds, pace)
+    _confirm_state(api, guest, "stopped", end, 2 * seconds, pace)
     return end
 
 
-def _reboot_at_once(api: Api, guest: Guest, now: dict[str, Any], timeout: int, pace: Pace) -> None:
+def _reboot_by_task(api: Api, guest: Guest, now: dict[str, Any], timeout: int, pace: Pace) -> None:
     """Reboot a guest by Proxmox VE's own task; a VM is started by another task after it."""
-    before, began = now.get("uptime", 0), pace.tick()
+    before, start_time = now.get("uptime", 0), pace.tick()
     try:
         upid = Upid.parse(api.post(f"{guest.path}/status/reboot", timeout=timeout))
         end = follow(api, upid, timeout + START, pace=pace)
@@ -175,7 +175,7 @@ def _reboot_at_once(api: Api, guest: Guest, now: dict[str, Any], timeout: int, p
         raise
     except ProxmoxError as error:
         raise _left_stopped(api, guest, error) from error
-    if before > ROUNDING < after.get("uptime", 0) >= before + (pace.tick() - began) - ROUNDING:
+    if before > ROUNDING < after.get("uptime", 0) >= before + (pace.tick() - start_time) - ROUNDING:
         raise TaskFailed(f"The {guest} kept running; it was not rebooted.", log=end.log)
 
 
@@ -193,15 +193,15 @@ def _left_stopped(api: Api, guest: Guest, error: ProxmoxError) -> ProxmoxError:
     return GuestLeftStopped(f"The {guest} was shut down and did not start again: {error.message}", **error.details)
 
 
-def _put_back(api: Api, guest: Guest, before: str, pace: Pace) -> None:
+def _restore_ha_state(api: Api, guest: Guest, before: str, pace: Pace) -> None:
     """Restore the requested HA state; a failure is only logged, since the guest's own state matters more."""
     try:
-        ha.put_back(api, guest, before, pace=pace)
+        ha.restore_state(api, guest, before, pace=pace)
     except ProxmoxError as error:
         log.error("event=ha_state_changed guest=%s before=%s reason=%r", guest.sid, before, error.message)
 
 
-def _arrive(api: Api, guest: Guest, wanted: str, end: TaskEnd, seconds: float, pace: Pace) -> None:
+def _confirm_state(api: Api, guest: Guest, wanted: str, end: TaskEnd, seconds: float, pace: Pace) -> None:
     """Check that a guest is in the requested state; if the HA manager controls it, wait until it has acted."""
     if end.upid.kind.startswith("ha"):
         _await(api, guest, wanted, seconds + ha.ROUNDS, pace)

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nanny_ops.errors import MachineError, ProxmoxError, ProxmoxUnreachable, TaskUnfinished
-from nanny_ops.machine.proxmox.refusal import meaning
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.proxmox.refusal import to_error
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.package_list import plain
 
 #: Seconds for a call in addition to its ``timeout`` parameter: a start may take 180 s. The limit of a shutdown is
 #: shorter, since Proxmox VE would wait for a hanging container as long again.
-PATIENCE, SHUTDOWN = 240.0, 20.0
+TIMEOUT, SHUTDOWN = 240.0, 20.0
 #: Maximum size of a response in bytes.
 CAP = 16 * 1024 * 1024
 _UPID = re.compile(r"UPID:[^\s\"]+")
@@ -34,7 +34,7 @@ class Pvesh:
     A call returns when its task has ended; the result is in the task's status.
     """
 
-    run: Callable[..., Done] = run
+    run: Callable[..., ProcessResult] = run
     environ: Mapping[str, str] = field(default_factory=_environment)
 
     def get(self, path: str, /, **parameters: Any) -> Any:
@@ -58,23 +58,23 @@ class Pvesh:
         return self._task("delete", path, parameters)
 
     def _task(self, verb: str, path: str, parameters: Mapping[str, Any]) -> str | None:
-        found = _UPID.findall(self._call(verb, path, parameters).stdout.decode("utf-8", "replace"))
-        return found[-1] if found else None  # other tasks may be listed before it
+        upids = _UPID.findall(self._call(verb, path, parameters).stdout.decode("utf-8", "replace"))
+        return upids[-1] if upids else None  # other tasks may be listed before it
 
-    def _call(self, verb: str, path: str, parameters: Mapping[str, Any]) -> Done:
+    def _call(self, verb: str, path: str, parameters: Mapping[str, Any]) -> ProcessResult:
         options = [word for name, value in parameters.items() for word in (f"--{name}", str(value))]
         argv = ["pvesh", verb, f"/{path}", *options, "--output-format", "json"]
-        patience = (SHUTDOWN if path.endswith("/shutdown") else PATIENCE) + float(parameters.get("timeout", 0))
+        timeout = (SHUTDOWN if path.endswith("/shutdown") else TIMEOUT) + float(parameters.get("timeout", 0))
         try:
-            done = self.run(argv, timeout=patience, env=self.environ, cwd="/", cap=CAP)
+            done = self.run(argv, timeout=timeout, env=self.environ, cwd="/", cap=CAP)
         except (MachineError, OSError) as error:
             raise ProxmoxUnreachable(f"pvesh cannot be started: {error}") from error
         if done.timed_out:
-            raise TaskUnfinished(f"pvesh {verb} /{path} did not end within {patience:.0f} s.")
+            raise TaskUnfinished(f"pvesh {verb} /{path} did not end within {timeout:.0f} s.")
         if done.exit_code != 0:
             text = done.stderr.decode("utf-8", "replace").strip()
             message = plain(text[:300]) or f"exit code {done.exit_code}"
-            raise meaning(text, f"/{path}", reason=text[:1000]) or ProxmoxError(
+            raise to_error(text, f"/{path}", reason=text[:1000]) or ProxmoxError(
                 f"/{path}: {message}", reason=text[:1000]
             )
         return done

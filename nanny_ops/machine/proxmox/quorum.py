@@ -29,7 +29,7 @@ def of_files(root: Path = PMXCFS) -> bool | None:
         return None
 
 
-def has(api: Api, root: Path = PMXCFS) -> bool:
+def is_quorate(api: Api, root: Path = PMXCFS) -> bool:
     """Return whether the cluster has quorum, always true for a standalone node. Raises ProxmoxError.
 
     ``root`` is the mount point of the cluster file system if this machine is a node of the cluster.

@@ -15,12 +15,12 @@ from nanny_ops.errors import ProxmoxError, ProxmoxUnauthorized, ProxmoxUnreachab
 from nanny_ops.machine.proxmox import cluster, facts, quorum, sections, usage
 from nanny_ops.machine.proxmox.breaker import Breaker
 from nanny_ops.machine.proxmox.configs import Configs
-from nanny_ops.machine.proxmox.data_quality import DataQuality, Line, of_error
-from nanny_ops.machine.proxmox.guest import whole
+from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
+from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.machine.proxmox.report import Delta, Report, Scope, make_scope
-from nanny_ops.machine.proxmox.row import Rows, not_understood, with_fields
+from nanny_ops.machine.proxmox.row import Rows, describe_unexpected, with_fields
 from nanny_ops.machine.proxmox.section_cache import SectionCache
 from nanny_ops.machine.proxmox.sections import Get, Section, Subject
 from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
@@ -29,7 +29,7 @@ from nanny_ops.machine.verbs import ProxmoxReading, ReadProxmox
 from nanny_ops.protocol.inventory import UNNAMED
 
 Entry = Mapping[str, Any]
-_NAMELESS = "Proxmox VE does not report the name of the node."
+_NO_NODE_NAME = "Proxmox VE does not report the name of the node."
 #: Fraction of a cycle's time after which no expensive request is started.
 CHEAP = 0.8
 #: Maximum number of expensive requests about guests in a cycle; the rest follows in the next ones.
@@ -48,7 +48,7 @@ class TaskList:
         self._since: dict[str, int] = {}
         self._seen: dict[str, set[str]] = {}
 
-    def question(self, node: str) -> dict[str, Any]:
+    def parameters(self, node: str) -> dict[str, Any]:
         """Return the request parameters for a node's tasks."""
         since = {"since": self._since[node]} if node in self._since else {}
         return {"source": "all", "limit": MAX_TASKS, **since}
@@ -57,16 +57,16 @@ class TaskList:
         """Return the tasks that have failed since the last call, and the guests of tasks that have ended."""
         first, seen = node not in self._since, self._seen.get(node, set())
         ended = [entry for entry in entries if entry.get("endtime") and str(entry["upid"]) not in seen]
-        running = [whole(entry.get("starttime")) for entry in entries if not entry.get("endtime")]
-        newest = max((whole(entry.get("starttime")) for entry in entries), default=self._since.get(node, 0))
+        running = [to_int(entry.get("starttime")) for entry in entries if not entry.get("endtime")]
+        newest = max((to_int(entry.get("starttime")) for entry in entries), default=self._since.get(node, 0))
         # The next list must include running tasks again, so that their end is seen.
         self._since[node] = min([newest, *running])
         self._seen[node] = {
             str(entry["upid"])
             for entry in entries
-            if entry.get("endtime") and whole(entry.get("starttime")) >= self._since[node]
+            if entry.get("endtime") and to_int(entry.get("starttime")) >= self._since[node]
         }
-        touched = {whole(entry.get("id")) for entry in ended if entry.get("type") not in _READ_ONLY} - {0}
+        touched = {to_int(entry.get("id")) for entry in ended if entry.get("type") not in _READ_ONLY} - {0}
         return [cluster.task(entry) for entry in ended if cluster.failed(entry)], set() if first else touched
 
 
@@ -104,9 +104,9 @@ class Reader:
         self._api, self._tick, self._now, self._slow = api, tick, now, slow
         self._root = Path(pmxcfs_root) if pmxcfs_root else None
         self._files = Pmxcfs(self._root, now=now) if self._root else None
-        self._breaker, self._configs, self._keeper = Breaker(), Configs(), SectionCache()
+        self._breaker, self._configs, self._sections = Breaker(), Configs(), SectionCache()
         self._tasks, self._delta = TaskList(), Delta()
-        self._rights, self._rights_at, self._rights_wall = Permissions(None), float("-inf"), 0.0
+        self._permissions, self._permissions_at, self._permissions_wall = Permissions(None), float("-inf"), 0.0
         self._listed: frozenset[str] = frozenset()
         self._node, self._release, self._identity = "", "", ""
         self._cycle, self._host = 0, host
@@ -117,8 +117,8 @@ class Reader:
         self._cycle += 1
         self._delta.begin(order.acknowledged)
         if order.doubts_rights:
-            self._rights_at = float("-inf")
-            self._keeper.retry_forbidden()
+            self._permissions_at = float("-inf")
+            self._sections.retry_forbidden()
             self._configs.retry_forbidden()
         try:
             values = self._values(order, ledger, until)
@@ -139,7 +139,7 @@ class Reader:
         touched = self._nodes(report, until)
         guests = report.guest_rows()
         self._configurations(guests, place, until, touched)
-        self._slower(report, guests, until - (1 - CHEAP) * order.seconds, touched)
+        self._slow_sections(report, guests, until - (1 - CHEAP) * order.seconds, touched)
         self._fill_report(report, guests)
         self._forget(rows)
         return report.values
@@ -149,7 +149,7 @@ class Reader:
             "status": lambda: Rows.of(self._api.get("cluster/status") or []).rows,
             "resources": lambda: Rows.of(self._api.get("cluster/resources") or []),
         }
-        if self._tick() - self._rights_at >= sections.HOUR or not self._rights.known:
+        if self._tick() - self._permissions_at >= sections.HOUR or not self._permissions.known:
             calls["rights"] = partial(self._api.get, "access/permissions")
         if not self._release:
             calls["version"] = partial(self._api.get, "version")
@@ -165,10 +165,12 @@ class Reader:
             status = quorum.corrected(status, self._api.get, self._root)
         self._node = self._node or self._own_name(answers, until)
         if not self._node:
-            status = status if isinstance(status, ProxmoxError) else ProxmoxError(_NAMELESS)
-            rows = rows if isinstance(rows, ProxmoxError) else ProxmoxError(_NAMELESS)
+            status = status if isinstance(status, ProxmoxError) else ProxmoxError(_NO_NODE_NAME)
+            rows = rows if isinstance(rows, ProxmoxError) else ProxmoxError(_NO_NODE_NAME)
         for section, answer in (("cluster", status), ("resources", rows)):
-            ledger.note(section, "", of_error(answer) if isinstance(answer, ProxmoxError) else Line("ok", self._now()))
+            ledger.note(
+                section, "", of_error(answer) if isinstance(answer, ProxmoxError) else Quality("ok", self._now())
+            )
         return None if isinstance(status, ProxmoxError) else status, None if isinstance(rows, ProxmoxError) else rows
 
     def _own_name(self, answers: Mapping[str, Any], until: float) -> str:
@@ -179,12 +181,12 @@ class Reader:
         nodes = gather({"nodes": partial(self._api.get, "nodes")}, until, tick=self._tick)["nodes"]
         return facts.node_by_certificate([] if isinstance(nodes, ProxmoxError) else nodes or [], self._api.peer)
 
-    def _recheck_privileges(self, rows: Sequence[Entry], sure: bool, ledger: DataQuality, until: float) -> None:
+    def _recheck_privileges(self, rows: Sequence[Entry], certain: bool, ledger: DataQuality, until: float) -> None:
         """Read the privileges again if an object has left the list, since a revoked privilege looks the same."""
         listed = frozenset(str(row.get("id")) for row in rows)
-        if self._listed - listed and not sure:
+        if self._listed - listed and not certain:
             # Unknown until the response: no object may count as removed because of privileges read an hour ago.
-            self._rights, self._rights_at = Permissions(None), float("-inf")
+            self._permissions, self._permissions_at = Permissions(None), float("-inf")
             calls = {"rights": partial(self._api.get, "access/permissions")}
             self._learn(gather(calls, until, tick=self._tick), ledger)
         self._listed = listed
@@ -192,19 +194,23 @@ class Reader:
     def _learn(self, answers: Mapping[str, Any], ledger: DataQuality) -> None:
         rights, version = answers.get("rights"), answers.get("version")
         if not isinstance(rights, Mapping | ProxmoxError | None):
-            rights = ProxmoxError(not_understood("the token's privileges"))
+            rights = ProxmoxError(describe_unexpected("the token's privileges"))
         if isinstance(rights, ProxmoxError):
             ledger.note("rights", "", of_error(rights))
         elif rights is not None:
-            self._rights, self._rights_at, self._rights_wall = Permissions(rights), self._tick(), self._now()
-        if self._rights.none:
+            self._permissions, self._permissions_at, self._permissions_wall = (
+                Permissions(rights),
+                self._tick(),
+                self._now(),
+            )
+        if self._permissions.none:
             reason = (
                 "The API token has no permissions; give its user a role (PVEAuditor on / is enough for most), "
                 "and with separated privileges the token too."
             )
-            ledger.note("rights", "", Line("forbidden", self._now(), privilege="VM.Audit", reason=reason))
-        elif self._rights.known:
-            ledger.note("rights", "", Line("ok", self._rights_wall))
+            ledger.note("rights", "", Quality("forbidden", self._now(), privilege="VM.Audit", reason=reason))
+        elif self._permissions.known:
+            ledger.note("rights", "", Quality("ok", self._permissions_wall))
         if isinstance(version, Mapping):
             self._release = str(version.get("version") or "")
 
@@ -212,19 +218,19 @@ class Reader:
         """Read the status and tasks of nodes; return the IDs of guests with new tasks."""
         calls: dict[tuple[str, str], Callable[[], Any]] = {}
         for node in sorted(report.scope.reported):
-            if report.scope.answers(node):
+            if report.scope.is_online(node):
                 get = self._get(node)
                 calls["status", node] = partial(get, f"nodes/{node}/status")
-                calls["tasks", node] = partial(get, f"nodes/{node}/tasks", **self._tasks.question(node))
+                calls["tasks", node] = partial(get, f"nodes/{node}/tasks", **self._tasks.parameters(node))
         touched: set[int] = set()
-        for (what, node), answer in gather(calls, until, tick=self._tick).items():
-            if what == "status":
+        for (kind, node), answer in gather(calls, until, tick=self._tick).items():
+            if kind == "status":
                 report.node_status(node, answer)
             elif isinstance(answer, ProxmoxError):
                 report.ledger.note("tasks", node, of_error(answer))
             else:
                 failed, about = self._tasks.store(node, with_fields(answer, "upid", "node"))
-                report.tasks(node, failed, self._rights.missing(f"/nodes/{node}", "Sys.Audit"))
+                report.tasks(node, failed, self._permissions.missing(f"/nodes/{node}", "Sys.Audit"))
                 touched |= about
         return touched
 
@@ -232,15 +238,15 @@ class Reader:
         wall, unread = self._now(), list(guests)
         if self._files is not None and self._files.node() == place.node:
             unread = self._configs.read_files(guests, self._files, wall)
-        readable = [row for row in unread if place.answers(str(row["node"]))]
+        readable = [row for row in unread if place.is_online(str(row["node"]))]
         calls = self._configs.calls(readable, self._get, self._cycle, touched)
         self._configs.store(readable, gather(calls, until, tick=self._tick), wall)
 
-    def _slower(self, report: Report, guests: Sequence[Entry], until: float, touched: set[int]) -> None:
+    def _slow_sections(self, report: Report, guests: Sequence[Entry], until: float, touched: set[int]) -> None:
         place = report.scope
         wanted: list[tuple[Section, Subject]] = []
         for node in sorted(place.reported):
-            if place.answers(node):
+            if place.is_online(node):
                 subject = Subject(node, now=self._now)
                 wanted += [(section, subject) for section in (*sections.NODE, *sections.SHARED)]
         cluster = Subject("", now=self._now)
@@ -250,16 +256,16 @@ class Reader:
             wanted += [(sections.VOTES, cluster)] if place.cluster is not None else []
         of_guests = self._guest_sections(guests, place, touched)
         now = self._tick()
-        due = self._keeper.due(wanted, now) + self._keeper.due(of_guests, now)[: self._slow]
-        calls = self._keeper.calls(due, self._get, self._rights, self._release, now)
-        self._keeper.store(gather(calls, until, tick=self._tick), self._tick(), self._now())
+        due = self._sections.due(wanted, now) + self._sections.due(of_guests, now)[: self._slow]
+        calls = self._sections.calls(due, self._get, self._permissions, self._release, now)
+        self._sections.store(gather(calls, until, tick=self._tick), self._tick(), self._now())
 
     def _guest_sections(
         self, guests: Sequence[Entry], place: Scope, touched: set[int]
     ) -> list[tuple[Section, Subject]]:
         wanted: list[tuple[Section, Subject]] = []
         for row in guests:
-            if not place.answers(str(row["node"])):
+            if not place.is_online(str(row["node"])):
                 continue
             subject, snapshots = self._subject(row)
             for section in (*sections.GUEST, sections.HOURS):
@@ -268,7 +274,7 @@ class Reader:
                 if section.fits(subject):
                     wanted.append((section, subject))
                     if subject.vmid in touched:
-                        self._keeper.forget(section, subject.name)
+                        self._sections.forget(section, subject.name)
         return wanted
 
     def _subject(self, row: Entry) -> tuple[Subject, list[Any] | None]:
@@ -278,13 +284,13 @@ class Reader:
         return Subject(str(row["node"]), kind, vmid, running, conf or {}, self._now, row.get("uptime", inf)), snapshots
 
     def _fill_report(self, report: Report, guests: Sequence[Entry]) -> None:
-        report.lists(self._rights)
-        report.usage(self._keeper)
-        report.nodes(self._keeper, self._release)
-        report.cluster(self._keeper)
+        report.lists(self._permissions)
+        report.usage(self._sections)
+        report.nodes(self._sections, self._release)
+        report.cluster(self._sections)
         for row in guests:
-            report.guest(row, self._configs, self._keeper)
-        report.odd()
+            report.guest(row, self._configs, self._sections)
+        report.mark_invalid()
 
     def _forget(self, rows: Sequence[Entry] | None) -> None:
         if rows is None:
@@ -292,25 +298,25 @@ class Reader:
         guests = {(str(row["type"]), int(row["vmid"])) for row in usage.of_type(rows, "lxc", "qemu")}
         self._configs.keep_only(guests)
         nodes = {str(row["node"]) for row in usage.of_type(rows, "node")} | {self._node, ""}
-        self._keeper.keep_only({f"{kind}/{vmid}" for kind, vmid in guests} | nodes)
+        self._sections.keep_only({f"{kind}/{vmid}" for kind, vmid in guests} | nodes)
 
     def _get(self, node: str) -> Get:
         """Return the function for requests that ``node`` must answer; empty for the cluster."""
-        return partial(self._ask, node) if node else self._api.get
+        return partial(self._request, node) if node else self._api.get
 
-    def _ask(self, node: str, path: str, /, **parameters: Any) -> Any:
+    def _request(self, node: str, path: str, /, **parameters: Any) -> Any:
         now = self._tick()
         if not self._breaker.allows(node, now):
             raise ProxmoxUnreachable(f"Node {node} failed to respond several times; requests to it are paused.")
         try:
-            found = self._api.get(path, **parameters)
+            response = self._api.get(path, **parameters)
         except ProxmoxUnreachable:
-            self._breaker.failed(node, now)
+            self._breaker.record_failure(node, now)
             raise
         except ProxmoxUnauthorized:
             raise
         except ProxmoxError:
-            self._breaker.worked(node)
+            self._breaker.record_success(node)
             raise
-        self._breaker.worked(node)
-        return found
+        self._breaker.record_success(node)
+        return response

@@ -20,7 +20,7 @@ from nanny_ops.errors import (
 )
 
 #: Patterns of Proxmox VE's messages, with exception and message for users; the first match counts.
-MEANINGS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
+ERRORS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
     (r"Configuration file '\S+' does not exist", ProxmoxGone, "the guest does not exist on that node."),
     (r"(?:CT|VM) is locked \((?P<lock>[\w-]+)\)", GuestLocked, "the guest is locked ({lock})."),
     (
@@ -68,15 +68,15 @@ MEANINGS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
     (r"Agent error: Invalid parameter 'pid'", GuestProgramLost, "the guest agent does not know that program any more."),
     (r"(?:CT|VM|container) '?\d+'? (?:is )?not running", GuestStopped, "the guest is not running."),
 )
-_COMPILED = tuple((re.compile(pattern), error, sentence) for pattern, error, sentence in MEANINGS)
+_COMPILED = tuple((re.compile(pattern), error, sentence) for pattern, error, sentence in ERRORS)
 
 
-def meaning(text: str, what: str, **details: object) -> ProxmoxError | None:
+def to_error(text: str, subject: str, **details: object) -> ProxmoxError | None:
     """Return the exception for a message of Proxmox VE, None if no pattern matches.
 
-    ``what`` begins the new message; ``details`` are stored in the exception, with the name of a lock if there is one.
+    ``subject`` begins the new message; ``details`` are stored in the exception, with the name of a lock, if any.
     """
     for pattern, error, sentence in _COMPILED:
-        if found := pattern.search(text):
-            return error(f"{what}: {sentence.format(**found.groupdict())}", **details, **found.groupdict())
+        if match := pattern.search(text):
+            return error(f"{subject}: {sentence.format(**match.groupdict())}", **details, **match.groupdict())
     return None

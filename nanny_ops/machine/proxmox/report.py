@@ -9,9 +9,9 @@ import msgspec
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox import facts, node, sections, usage
 from nanny_ops.machine.proxmox.configs import UNREAD, Configs
-from nanny_ops.machine.proxmox.data_quality import DataQuality, Line, of_error
+from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
 from nanny_ops.machine.proxmox.permissions import Permissions
-from nanny_ops.machine.proxmox.row import ODD, PLAIN, Rows, not_understood
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, PLAIN, Rows, describe_unexpected
 from nanny_ops.machine.proxmox.schema_check import conform
 from nanny_ops.machine.proxmox.section_cache import SectionCache
 from nanny_ops.machine.proxmox.sections import Subject
@@ -23,9 +23,9 @@ _CLUSTER = Subject("")
 #: Section in which an object with invalid fields is marked, by the first part of its ID.
 _MARKED = {"lxc": "guest.config", "qemu": "guest.config", "node": "node.status", "storage": "storages"}
 #: Reason if guests cannot be distinguished.
-_PLACELESS = "Proxmox VE lists a guest without its ID or node, so the list of guests may be incomplete."
+_NO_GUEST_LOCATION = "Proxmox VE lists a guest without its ID or node, so the list of guests may be incomplete."
 #: Reason if clusters with the same name cannot be distinguished.
-_NAMELESS = "The cluster's root CA cannot be read, so the cluster is identified only by its name."
+_NO_CLUSTER_ID = "The cluster's root CA cannot be read, so the cluster is identified only by its name."
 #: Fields that change constantly and are sent with the usage anyway.
 _VOLATILE = {"uptime"}
 
@@ -43,7 +43,7 @@ class Scope:
     #: Whether to report cluster-wide data; always true for a standalone node.
     wide: bool
 
-    def answers(self, node: str) -> bool:
+    def is_online(self, node: str) -> bool:
         """Return whether a node is known to be online."""
         return self.online.get(node, False)
 
@@ -57,7 +57,7 @@ def make_scope(
     online = {str(row["node"]): row.get("status") == "online" for row in rows or [] if row.get("type") == "node"}
     online |= {name: bool(entry.get("online")) for name, entry in nodes.items()} | {node: True}
     alone = status is not None and cluster is None
-    offline = {name for name, there in online.items() if not there}
+    offline = {name for name, is_online in online.items() if not is_online}
     more = (set(others) & set(online)) | offline if wide and not alone else set()
     return Scope(node, cluster, nodes, online, frozenset({node} | more), alone or (wide and status is not None))
 
@@ -68,15 +68,15 @@ class Delta:
     def __init__(self) -> None:
         """Start without any received object."""
         self._serial = 0
-        self._arrived: dict[str, int] = {}
+        self._acknowledged: dict[str, int] = {}
         self._sent: dict[str, int] = {}
 
     def begin(self, acknowledged: int) -> None:
         """Start a report; ``acknowledged`` is the serial of the last received one, 0 to send all objects."""
         if acknowledged == 0:
-            self._arrived = {}
+            self._acknowledged = {}
         elif acknowledged == self._serial:
-            self._arrived = self._sent
+            self._acknowledged = self._sent
         self._serial, self._sent = self._serial + 1, {}
 
     @property
@@ -86,9 +86,9 @@ class Delta:
 
     def changed(self, key: str, body: Mapping[str, Any]) -> bool:
         """Add an object to this report and return whether it must be sent."""
-        rested = {name: value for name, value in body.items() if name not in _VOLATILE}
-        self._sent[key] = hash(msgspec.json.encode(rested))
-        return self._arrived.get(key) != self._sent[key]
+        stable = {name: value for name, value in body.items() if name not in _VOLATILE}
+        self._sent[key] = hash(msgspec.json.encode(stable))
+        return self._acknowledged.get(key) != self._sent[key]
 
 
 class Report:
@@ -110,7 +110,7 @@ class Report:
         self.scope, self.ledger = scope, ledger
         self._rows, self._delta, self._wall = rows, delta, wall
         self._complete_list = listed.complete
-        self._odd = {name: set(invalid) for name, invalid in listed.odd.items()}
+        self._invalid = {name: set(invalid) for name, invalid in listed.odd.items()}
         self._complete: list[int] | None = None
         self._status: dict[str, dict[str, Any]] = {}
         self._usage: dict[str, dict[str, Any]] = {}
@@ -139,17 +139,17 @@ class Report:
         try:
             status = {**node.status(answer), "pve_version": str(answer.get("pveversion") or "")}
             self._usage[name] = node.usage(name, answer)
-        except ODD as error:
-            self.ledger.note("node.status", name, Line("failed", reason=not_understood(f"node {name}", error)))
+        except PARSE_ERRORS as error:
+            self.ledger.note("node.status", name, Quality("failed", reason=describe_unexpected(f"node {name}", error)))
             return
-        self.ledger.note("node.status", name, Line("ok", self._wall))
+        self.ledger.note("node.status", name, Quality("ok", self._wall))
         self._status[name] = status
 
     def tasks(self, name: str, failed: list[dict[str, Any]], missing: str) -> None:
         """Add a node's failed tasks; without a privilege only the token's own are listed."""
         reason = f"Without {missing} on /nodes/{name} only the token's own tasks are listed." if missing else ""
         state = "forbidden" if missing else "ok"
-        self.ledger.note("tasks", name, Line(state, self._wall, privilege=missing, reason=reason))
+        self.ledger.note("tasks", name, Quality(state, self._wall, privilege=missing, reason=reason))
         sound = [reported for task in failed if (reported := conform(TaskReport, task)[0])]
         self.values["tasks"] += sound[: 500 - len(self.values["tasks"])]
 
@@ -158,7 +158,7 @@ class Report:
         missing = rights.missing_below("/vms", "VM.Audit")
         self._visible("guests", missing, "Guests may be missing from the list")
         if self._rows is not None and not self._complete_list:
-            self.ledger.note("guests", "", Line("failed", self._wall, reason=_PLACELESS))
+            self.ledger.note("guests", "", Quality("failed", self._wall, reason=_NO_GUEST_LOCATION))
         elif not missing and rights.known and self._rows is not None:
             self._complete = facts.vmids(usage.of_type(self._rows, "lxc", "qemu"))
             own = [row for row in usage.of_type(self._rows, "lxc", "qemu") if row.get("node") == self.scope.node]
@@ -168,7 +168,7 @@ class Report:
 
     def usage(self, keeper: SectionCache) -> None:
         """Add the usage of guests, nodes and storages."""
-        reported, answers = self.scope.reported, self.scope.answers
+        reported, answers = self.scope.reported, self.scope.is_online
         for row in self.guest_rows():
             used = usage.guest(row, answers(str(row["node"])))
             subject = _subject(row)
@@ -193,16 +193,16 @@ class Report:
         alone = self.scope.cluster is None
         for name in sorted(self.scope.reported):
             own = name == self.scope.node
-            if not self.scope.answers(name):
+            if not self.scope.is_online(name):
                 self.ledger.note("node.status", name, self._unknown(name))
                 self.ledger.note("tasks", name, self._unknown(name))
-            entry = self.scope.nodes.get(name, {"name": name, "online": self.scope.answers(name), "local": own})
+            entry = self.scope.nodes.get(name, {"name": name, "online": self.scope.is_online(name), "local": own})
             status = self._status.get(name, {})
             version = status.pop("pve_version", "") or (f"pve-manager/{release}" if own and release else "")
             body = {**facts.node_body(entry, version, self._complete if alone else None), **status}
             if name in votes:
                 body["votes"] = votes[name]
-            body |= self._kept(keeper, sections.NODE, Subject(name))
+            body |= self._cached(keeper, sections.NODE, Subject(name))
             fitted = self._fit(NodeReport, body, f"node/{name}")
             if fitted is not None and self._delta.changed(f"node/{name}", fitted):
                 self.values["nodes"].append(fitted)
@@ -215,7 +215,7 @@ class Report:
             reported, invalid = conform(InventoryReport, keeper.get_fields(self.ledger, section, _CLUSTER))
             self.values |= reported or {}
             if invalid:
-                self.ledger.note(section.name, "", Line("failed", reason=not_understood(section.name)))
+                self.ledger.note(section.name, "", Quality("failed", reason=describe_unexpected(section.name)))
         if self.scope.cluster is not None:
             identity = self._identity(keeper, str(self.scope.cluster["name"]))
             if identity:
@@ -225,28 +225,28 @@ class Report:
     def guest(self, row: Entry, configs: Configs, keeper: SectionCache) -> None:
         """Add a guest if it has changed; one that left its node during the cycle follows in the next one."""
         kind, vmid = str(row["type"]), int(row["vmid"])
-        online = self.scope.answers(str(row["node"]))
+        online = self.scope.is_online(str(row["node"]))
         conf, snapshots, line = configs.of(kind, vmid)
         if line is UNREAD and online:
             self.ledger.note("guest.config", f"{kind}/{vmid}", line)
             return
-        known = line if online or line.source == "pmxcfs" else line.unasked(self._silent(str(row["node"])))
+        known = line if online or line.source == "pmxcfs" else line.not_queried(self._offline_reason(str(row["node"])))
         self.ledger.note("guest.config", f"{kind}/{vmid}", known)
         body = facts.lxc_body(row, conf) if kind == "lxc" else facts.qemu_body(row, conf)
         body["status"] = usage.guest_status(row, online)
-        body |= self._beside(row, snapshots, keeper)
+        body |= self._slow_data(row, snapshots, keeper)
         fitted = self._fit(LxcReport if kind == "lxc" else QemuReport, body, f"{kind}/{vmid}")
         if fitted is not None and self._delta.changed(f"{kind}/{vmid}", fitted):
             self.values[kind].append(fitted)
 
-    def odd(self) -> None:
+    def mark_invalid(self) -> None:
         """Mark objects with invalid fields as incomplete."""
-        for name, invalid in self._odd.items():
+        for name, invalid in self._invalid.items():
             kind, _, rest = name.partition("/")
             section, resource = _MARKED.get(kind, ""), name if kind in {"lxc", "qemu"} else rest
             if section and self.ledger.state(section, resource) == "ok":
-                reason = f"{not_understood(name)} Unknown of it: {', '.join(sorted(invalid))}."
-                self.ledger.note(section, resource, Line("failed", self._wall, reason=reason[:1000]))
+                reason = f"{describe_unexpected(name)} Unknown of it: {', '.join(sorted(invalid))}."
+                self.ledger.note(section, resource, Quality("failed", self._wall, reason=reason[:1000]))
 
     def _add(self, part: str, record: type, body: dict[str, Any], name: str) -> None:
         fitted = self._fit(record, body, name)
@@ -257,18 +257,18 @@ class Report:
         """Return an object without invalid fields, None if required ones are invalid; both are marked."""
         fitted, invalid = conform(record, body)
         if invalid:
-            self._odd.setdefault(name, set()).update(invalid)
+            self._invalid.setdefault(name, set()).update(invalid)
         return fitted
 
-    def _beside(self, row: Entry, snapshots: list[Any] | None, keeper: SectionCache) -> dict[str, Any]:
+    def _slow_data(self, row: Entry, snapshots: list[Any] | None, keeper: SectionCache) -> dict[str, Any]:
         """Return the data of a guest that is read at longer intervals."""
         vmid, name = int(row["vmid"]), str(row["node"])
         subject = _subject(row)
         wanted = [section for section in sections.GUEST if section.fits(subject)]
         if snapshots is not None:
             wanted.remove(sections.SNAPSHOTS)
-            self.ledger.note("guest.snapshots", subject.name, Line("ok", self._wall, "pmxcfs"))
-        reported = self._kept(keeper, wanted, subject)
+            self.ledger.note("guest.snapshots", subject.name, Quality("ok", self._wall, "pmxcfs"))
+        reported = self._cached(keeper, wanted, subject)
         if snapshots is not None:
             reported["snapshots"] = snapshots
         shared = {section.name: self._shared(keeper, section, Subject(name)) for section in (*sections.SHARED,)}
@@ -283,26 +283,26 @@ class Report:
         }
         return reported
 
-    def _kept(self, keeper: SectionCache, wanted: Sequence[sections.Section], subject: Subject) -> dict[str, Any]:
-        found: dict[str, Any] = {}
+    def _cached(self, keeper: SectionCache, wanted: Sequence[sections.Section], subject: Subject) -> dict[str, Any]:
+        fields: dict[str, Any] = {}
         for section in wanted:
-            found |= keeper.get_fields(self.ledger, section, subject, silent=self._silent(subject.node))
-        return found
+            fields |= keeper.get_fields(self.ledger, section, subject, silent=self._offline_reason(subject.node))
+        return fields
 
     def _shared(self, keeper: SectionCache, section: sections.Section, subject: Subject) -> dict[str, Any] | None:
         """Return data that is read once for all guests of a node, None if unknown."""
         key = section.name, subject.name
         if key not in self._read_once:
-            reported = keeper.get_fields(self.ledger, section, subject, silent=self._silent(subject.node))
+            reported = keeper.get_fields(self.ledger, section, subject, silent=self._offline_reason(subject.node))
             self._read_once[key] = reported if keeper.has(section, subject) else None
         return self._read_once[key]
 
-    def _silent(self, node: str) -> str:
+    def _offline_reason(self, node: str) -> str:
         """Return why a node cannot be queried now, else an empty text; the cluster always can."""
-        return f"Node {node} is offline." if node and not self.scope.answers(node) else ""
+        return f"Node {node} is offline." if node and not self.scope.is_online(node) else ""
 
-    def _unknown(self, node: str) -> Line:
-        return Line("failed", reason=self._silent(node))
+    def _unknown(self, node: str) -> Quality:
+        return Quality("failed", reason=self._offline_reason(node))
 
     @property
     def _reports_cluster(self) -> bool:
@@ -312,18 +312,20 @@ class Report:
         if self._rows is None:
             return
         reason = f"{sentence}: the API token lacks {missing} on parts of it (role PVEAuditor on / has it)."
-        line = Line("forbidden", self._wall, privilege=missing, reason=reason) if missing else Line("ok", self._wall)
+        line = (
+            Quality("forbidden", self._wall, privilege=missing, reason=reason) if missing else Quality("ok", self._wall)
+        )
         self.ledger.note(section, "", line)
 
     def _identity(self, keeper: SectionCache, name: str) -> str:
         """Return the cluster's ID; empty as long as its certificates could not be read."""
         section, subject = sections.CERTIFICATES, Subject(self.scope.node)
-        found = keeper.get_fields(self.ledger, section, subject).get("certificates")
-        if found is None and keeper.line(section, subject).state == "failed":
+        certificates = keeper.get_fields(self.ledger, section, subject).get("certificates")
+        if certificates is None and keeper.line(section, subject).state == "failed":
             return ""
-        identity = facts.cluster_id(found or [])
+        identity = facts.cluster_id(certificates or [])
         if not identity:
-            self.ledger.note("cluster.identity", "", Line("failed", reason=_NAMELESS))
+            self.ledger.note("cluster.identity", "", Quality("failed", reason=_NO_CLUSTER_ID))
         return identity or name
 
 

@@ -10,8 +10,8 @@ from nanny_ops.errors import ProxmoxError
 Row = dict[str, Any]
 
 #: Exceptions that data of an unexpected form raises.
-ODD = (TypeError, ValueError, LookupError, AttributeError, ArithmeticError)
-_WHOLE = frozenset(
+PARSE_ERRORS = (TypeError, ValueError, LookupError, AttributeError, ArithmeticError)
+_INTEGERS = frozenset(
     {"uptime", "template", "shared", "nodeid", "online", "local", "quorate", "nodes", "version"}
     | {"mem", "maxmem", "disk", "maxdisk", "netin", "netout", "diskread", "diskwrite"}
 )
@@ -30,7 +30,7 @@ _NEEDED = {
     "cluster": ("name",),
 }
 #: Greatest number in a report, and greatest guest ID.
-_MOST, _LAST = 2**63 - 1, 999_999_999
+_MAX_NUMBER, _MAX_VMID = 2**63 - 1, 999_999_999
 
 
 @dataclass(frozen=True)
@@ -69,10 +69,10 @@ def with_fields(answer: Any, *names: str) -> list[Row]:
     return [row for row in rows if isinstance(row, dict) and all(row.get(name) for name in names)]
 
 
-def not_understood(what: str, error: Exception | None = None) -> str:
+def describe_unexpected(subject: str, error: Exception | None = None) -> str:
     """Return the error message for a response of an unexpected form."""
-    why = f" ({type(error).__name__}: {str(error)[:200]})" if error else ""
-    return f"Unexpected data from Proxmox VE about {what}{why}."
+    reason = f" ({type(error).__name__}: {str(error)[:200]})" if error else ""
+    return f"Unexpected data from Proxmox VE about {subject}{reason}."
 
 
 def _name(row: Row) -> str:
@@ -84,33 +84,33 @@ def _name(row: Row) -> str:
 def number(value: Any) -> float | int | None:
     """Parse a number, also from text; return None if it is invalid or negative."""
     try:
-        found = value if isinstance(value, int | float) else int(value) if str(value).isdecimal() else float(value)
-        return found if isfinite(found) and 0 <= found <= _MOST else None
-    except ODD:
+        parsed = value if isinstance(value, int | float) else int(value) if str(value).isdecimal() else float(value)
+        return parsed if isfinite(parsed) and 0 <= parsed <= _MAX_NUMBER else None
+    except PARSE_ERRORS:
         return None
 
 
 def _read(entry: Mapping[str, Any]) -> tuple[Row, list[str]]:
     """Return a row with its valid fields, and the names of the invalid ones."""
-    found = {name: _value(name, value) for name, value in entry.items() if value is not None}
-    row = {name: value for name, value in found.items() if value is not None}
+    fields = {name: _value(name, value) for name, value in entry.items() if value is not None}
+    row = {name: value for name, value in fields.items() if value is not None}
     kind, _, last = str(row.get("id", "")).partition("/")
     row.setdefault("type", kind)
     if row["type"] in _GUESTS and (vmid := _value("vmid", last)):
         row.setdefault("vmid", vmid)
     if row["type"] == "node" and (name := row.get("node") or row.get("name")):
         row |= {"node": name, "name": name}  # the two lists name it differently
-    return row, sorted(name for name, value in found.items() if value is None)
+    return row, sorted(name for name, value in fields.items() if value is None)
 
 
 def _value(name: str, value: Any) -> Any:
     """Convert a field to its expected type; return None if that is not possible."""
     if name == "vmid":
-        found = number(value)
-        return int(found) if found is not None and 0 < found <= _LAST else None
-    if name in _REAL or name in _WHOLE:
-        found = number(value)
-        return int(found) if found is not None and name in _WHOLE else found
+        parsed = number(value)
+        return int(parsed) if parsed is not None and 0 < parsed <= _MAX_VMID else None
+    if name in _REAL or name in _INTEGERS:
+        parsed = number(value)
+        return int(parsed) if parsed is not None and name in _INTEGERS else parsed
     if name in _TEXT and not isinstance(value, str):
         return str(value) if isinstance(value, int | float) else None
     return value

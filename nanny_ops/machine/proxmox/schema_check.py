@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_typ
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 Body = dict[str, Any]
-Fits = Callable[[Any], bool]
+Validator = Callable[[Any], bool]
 
 
 def conform(record: type, body: Mapping[str, Any]) -> tuple[Body | None, list[str]]:
@@ -26,7 +26,7 @@ def conform(record: type, body: Mapping[str, Any]) -> tuple[Body | None, list[st
 
 
 @cache
-def _fields(record: type) -> dict[str, tuple[Fits, bool]]:
+def _fields(record: type) -> dict[str, tuple[Validator, bool]]:
     """Return for each field its check and whether it is required."""
     hints = get_type_hints(record, include_extras=True)
     return {
@@ -35,7 +35,7 @@ def _fields(record: type) -> dict[str, tuple[Fits, bool]]:
     }
 
 
-def _check(kind: Any) -> Fits:
+def _check(kind: Any) -> Validator:
     origin, inner = get_origin(kind), get_args(kind)
     if origin is Annotated:
         first, bounds = _check(inner[0]), [_bound(item) for item in inner[1:]]
@@ -54,22 +54,22 @@ def _check(kind: Any) -> Fits:
     return _plain(kind)
 
 
-def _plain(kind: Any) -> Fits:
+def _plain(kind: Any) -> Validator:
     if kind is float:
         return lambda value: isinstance(value, int | float) and isfinite(value)
     if kind is str:
         return lambda value: isinstance(value, str) and "\0" not in value
     if is_dataclass(kind):
-        return lambda value: isinstance(value, Mapping) and _is_whole(kind, value)
+        return lambda value: isinstance(value, Mapping) and _is_integer(kind, value)
     return lambda value: isinstance(value, kind)
 
 
-def _is_whole(record: Any, value: Mapping[str, Any]) -> bool:
+def _is_integer(record: Any, value: Mapping[str, Any]) -> bool:
     needed = {name for name, (_, must) in _fields(record).items() if must}
     return needed <= set(value) and not conform(record, value)[1]
 
 
-def _bound(limit: Any) -> Fits:
+def _bound(limit: Any) -> Validator:
     match limit:
         case Ge(ge=least):
             return lambda value: value >= least

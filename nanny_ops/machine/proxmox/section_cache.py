@@ -8,30 +8,30 @@ from typing import Any
 import msgspec
 
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
-from nanny_ops.machine.proxmox.data_quality import DataQuality, Line, of_error
+from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
 from nanny_ops.machine.proxmox.permissions import Permissions
-from nanny_ops.machine.proxmox.row import ODD, not_understood
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.proxmox.sections import ABSENT, HOUR, Get, Section, Subject
 
 #: Seconds until a failed request is repeated, and one for data that does not exist.
-AGAIN, ABSENT_AGAIN = 300.0, 6 * HOUR
+RETRY_INTERVAL, ABSENT_INTERVAL = 300.0, 6 * HOUR
 
 #: Status for functions that this release of Proxmox VE does not have.
 _NOT_IMPLEMENTED = 501
 
 Turn = tuple[Section, Subject]
-UNREAD = Line("failed", reason="Not read yet; it follows in one of the next cycles.")
+UNREAD = Quality("failed", reason="Not read yet; it follows in one of the next cycles.")
 
 #: Names of section and subject.
 Key = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class CacheEntry:
     """The last response as JSON, to save memory; ``tried`` is a monotonic time."""
 
     value: bytes
-    line: Line
+    line: Quality
     tried: float
 
 
@@ -40,12 +40,12 @@ class SectionCache:
 
     def __init__(self) -> None:
         """Start with an empty cache."""
-        self._kept: dict[Key, Kept] = {}
+        self._entries: dict[Key, CacheEntry] = {}
 
     def due(self, wanted: Iterable[Turn], now: float) -> list[Turn]:
         """Return the sections that are due, longest overdue first."""
-        found = [(self._waited(section, subject, now), section, subject) for section, subject in wanted]
-        due = [item for item in found if item[0] >= 0]
+        candidates = [(self._overdue(section, subject, now), section, subject) for section, subject in wanted]
+        due = [item for item in candidates if item[0] >= 0]
         return [(section, subject) for _, section, subject in sorted(due, key=lambda item: -item[0])]
 
     def calls(
@@ -59,10 +59,12 @@ class SectionCache:
         """Return the calls for due sections; if the token lacks a privilege, that is recorded instead."""
         calls: dict[Turn, Callable[[], Any]] = {}
         for section, subject in due:
-            missing, place = section.lacks(subject, rights, release)
+            missing, place = section.missing_privilege(subject, rights, release)
             if missing:
                 reason = f"The API token lacks {missing} on {place}."
-                self._set(section, subject, Kept(b"", Line("forbidden", privilege=missing, reason=reason), now))
+                self._set(
+                    section, subject, CacheEntry(b"", Quality("forbidden", privilege=missing, reason=reason), now)
+                )
             else:
                 calls[section, subject] = partial(_read, section, get(subject.node), subject)
         return calls
@@ -71,73 +73,75 @@ class SectionCache:
         """Store responses; after an error the last good one is kept as ``stale``."""
         for (section, subject), answer in answers.items():
             if isinstance(answer, ProxmoxGone):
-                self._kept.pop((section.name, subject.name), None)
+                self._entries.pop((section.name, subject.name), None)
             elif isinstance(answer, ProxmoxError):
                 self._fail(section, subject, answer, tick, wall)
             else:
-                self._set(section, subject, Kept(msgspec.json.encode(answer), Line("ok", wall), tick))
+                self._set(section, subject, CacheEntry(msgspec.json.encode(answer), Quality("ok", wall), tick))
 
     def get_fields(
         self, ledger: DataQuality, section: Section, subject: Subject, *, silent: str = ""
     ) -> dict[str, Any]:
         """Return the known fields and record their quality; ``silent`` is the reason if no request is possible now."""
         line = self.line(section, subject)
-        ledger.note(section.name, subject.name, line.unasked(silent) if silent else line)
-        kept = self._kept.get((section.name, subject.name))
-        found: dict[str, Any] = msgspec.json.decode(kept.value) if kept is not None and kept.value else {}
-        return found
+        ledger.note(section.name, subject.name, line.not_queried(silent) if silent else line)
+        kept = self._entries.get((section.name, subject.name))
+        fields: dict[str, Any] = msgspec.json.decode(kept.value) if kept is not None and kept.value else {}
+        return fields
 
-    def line(self, section: Section, subject: Subject) -> Line:
+    def line(self, section: Section, subject: Subject) -> Quality:
         """Return the quality of a section."""
-        kept = self._kept.get((section.name, subject.name))
+        kept = self._entries.get((section.name, subject.name))
         return UNREAD if kept is None else kept.line
 
     def has(self, section: Section, subject: Subject) -> bool:
         """Return whether there is any data."""
-        kept = self._kept.get((section.name, subject.name))
+        kept = self._entries.get((section.name, subject.name))
         return kept is not None and bool(kept.value)
 
     def forget(self, section: Section, subject: str) -> None:
         """Read a section again in the next cycle; the old data is used until then."""
         key = (section.name, subject)
-        if key in self._kept:
-            self._kept[key] = replace(self._kept[key], tried=float("-inf"))
+        if key in self._entries:
+            self._entries[key] = replace(self._entries[key], tried=float("-inf"))
 
     def retry_forbidden(self) -> None:
         """Read all sections again in the next cycle for which a privilege was missing."""
-        for key, kept in self._kept.items():
+        for key, kept in self._entries.items():
             if kept.line.state == "forbidden":
-                self._kept[key] = replace(kept, tried=float("-inf"))
+                self._entries[key] = replace(kept, tried=float("-inf"))
 
     def keep_only(self, names: set[str]) -> None:
         """Remove subjects that do not exist any more."""
-        self._kept = {key: kept for key, kept in self._kept.items() if key[1] in names}
+        self._entries = {key: kept for key, kept in self._entries.items() if key[1] in names}
 
-    def _waited(self, section: Section, subject: Subject, now: float) -> float:
+    def _overdue(self, section: Section, subject: Subject, now: float) -> float:
         """Return for how many seconds a section has been due, negative if it is not due yet."""
-        kept = self._kept.get((section.name, subject.name))
+        kept = self._entries.get((section.name, subject.name))
         if kept is None:
             return float("inf")
         state = kept.line.state
-        pause = {"absent": ABSENT_AGAIN, "forbidden": HOUR, "ok": section.every}.get(state, min(AGAIN, section.every))
+        pause = {"absent": ABSENT_INTERVAL, "forbidden": HOUR, "ok": section.every}.get(
+            state, min(RETRY_INTERVAL, section.every)
+        )
         return now - kept.tried - pause
 
     def _fail(self, section: Section, subject: Subject, error: ProxmoxError, tick: float, wall: float) -> None:
         if error.details.get("status") == _NOT_IMPLEMENTED or ABSENT.search(str(error.details.get("reason", ""))):
-            self._set(section, subject, Kept(b"", Line("absent", wall, reason=error.message[:1000]), tick))
+            self._set(section, subject, CacheEntry(b"", Quality("absent", wall, reason=error.message[:1000]), tick))
             return
-        last = self._kept.get((section.name, subject.name))
+        last = self._entries.get((section.name, subject.name))
         value, at = (last.value, last.line.at) if last is not None else (b"", 0.0)
         line = of_error(error, at if value else 0.0)
-        self._set(section, subject, Kept(b"" if line.state == "forbidden" else value, line, tick))
+        self._set(section, subject, CacheEntry(b"" if line.state == "forbidden" else value, line, tick))
 
-    def _set(self, section: Section, subject: Subject, kept: Kept) -> None:
-        self._kept[section.name, subject.name] = kept
+    def _set(self, section: Section, subject: Subject, kept: CacheEntry) -> None:
+        self._entries[section.name, subject.name] = kept
 
 
 def _read(section: Section, get: Get, subject: Subject) -> dict[str, Any] | None:
     """Read a section; an unexpected response only makes this section fail."""
     try:
         return section.read(get, subject)
-    except ODD as error:
-        raise ProxmoxError(not_understood(subject.name or "the cluster", error)) from error
+    except PARSE_ERRORS as error:
+        raise ProxmoxError(describe_unexpected(subject.name or "the cluster", error)) from error

@@ -68,7 +68,7 @@ class Section:
     #: Whether the section applies to a subject; others have no line.
     fits: Callable[[Subject], bool] = lambda _: True
 
-    def lacks(self, subject: Subject, rights: Permissions, release: str) -> tuple[str, str]:
+    def missing_privilege(self, subject: Subject, rights: Permissions, release: str) -> tuple[str, str]:
         """Return the missing privilege and its path, both empty if none is missing."""
         place = self.on.format(node=subject.node, vmid=subject.vmid)
         needed = privilege_names(release, self.privileges)
@@ -79,7 +79,7 @@ class Section:
         return privilege, path
 
 
-def _ask(path: str, make: Callable[[Any], dict[str, Any]]) -> Callable[[Get, Subject], dict[str, Any] | None]:
+def _request(path: str, make: Callable[[Any], dict[str, Any]]) -> Callable[[Get, Subject], dict[str, Any] | None]:
     def read(get: Get, subject: Subject) -> dict[str, Any] | None:
         return make(get(f"{subject.path}/{path}") or [])
 
@@ -97,12 +97,12 @@ def _replication(get: Get, subject: Subject) -> dict[str, Any]:
 def _backups(get: Get, subject: Subject) -> dict[str, Any]:
     """Find backups on all storages of a node; if one cannot be read, the result is unknown."""
     storages = get(f"{subject.path}/storage", content="backup", enabled=1)
-    found: list[Any] = []
+    backups: list[Any] = []
     for storage in sorted(storages, key=lambda storage: str(storage["storage"])):
         if storage.get("active") == 0:
             raise ProxmoxError(f"Storage {storage['storage']} on {subject.node} is not active.")
-        found += get(f"{subject.path}/storage/{storage['storage']}/content", content="backup")
-    return {str(vmid): storage for vmid, storage in guest.newest_backups(found).items()}
+        backups += get(f"{subject.path}/storage/{storage['storage']}/content", content="backup")
+    return {str(vmid): storage for vmid, storage in guest.newest_backups(backups).items()}
 
 
 def _ha(get: Get, _subject: Subject) -> dict[str, Any]:
@@ -150,15 +150,15 @@ def _agent(get: Get, subject: Subject) -> dict[str, Any]:
 AUDIT = ("Sys.Audit",)
 
 #: Also used for the cluster's ID.
-CERTIFICATES = Section("node.certificates", 6 * HOUR, _ask("certificates/info", node.certificates))
+CERTIFICATES = Section("node.certificates", 6 * HOUR, _request("certificates/info", node.certificates))
 NODE: tuple[Section, ...] = (
     CERTIFICATES,
-    Section("node.subscription", DAY, _ask("subscription", node.subscription)),
-    Section("node.versions", 6 * HOUR, _ask("apt/versions", node.versions), "/nodes/{node}", AUDIT),
-    Section("node.updates", 6 * HOUR, _ask("apt/update", node.updates), "/nodes/{node}", ("Sys.Modify",)),
-    Section("node.services", QUARTER, _ask("services", node.services), "/nodes/{node}", AUDIT),
-    Section("node.disks", 6 * HOUR, _ask("disks/list", node.disks), "/nodes/{node}", AUDIT),
-    Section("node.zfs", HOUR, _ask("disks/zfs", node.zfs), "/", AUDIT),
+    Section("node.subscription", DAY, _request("subscription", node.subscription)),
+    Section("node.versions", 6 * HOUR, _request("apt/versions", node.versions), "/nodes/{node}", AUDIT),
+    Section("node.updates", 6 * HOUR, _request("apt/update", node.updates), "/nodes/{node}", ("Sys.Modify",)),
+    Section("node.services", QUARTER, _request("services", node.services), "/nodes/{node}", AUDIT),
+    Section("node.disks", 6 * HOUR, _request("disks/list", node.disks), "/nodes/{node}", AUDIT),
+    Section("node.zfs", HOUR, _request("disks/zfs", node.zfs), "/", AUDIT),
     Section("node.clock", HOUR, _clock, "/nodes/{node}", AUDIT),
 )
 #: Read once per node, reported with its guests.

@@ -14,7 +14,7 @@ from nanny_ops.protocol.snapshot import PREFIX
 SECONDS = 300.0
 IDLE = 120.0
 #: Maximum length of a name and of a description in Proxmox VE.
-LONGEST_NAME, LONGEST_DESCRIPTION = 40, 8192
+MAX_NAME, MAX_DESCRIPTION = 40, 8192
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
 #: Storage types that only allow a rollback to the newest snapshot.
 NEWEST_ONLY = frozenset({"zfspool", "zfs"})
@@ -44,15 +44,15 @@ def possible(api: Api, guest: Guest) -> bool:
     return bool(answer and answer.get("hasFeature"))
 
 
-def listing(api: Api, guest: Guest) -> list[Snapshot]:
+def list_snapshots(api: Api, guest: Guest) -> list[Snapshot]:
     """Return a guest's snapshots, oldest first, without the entry for the current state."""
     rows: list[dict[str, Any]] = api.get(f"{guest.path}/snapshot") or []
-    found = [
+    snapshots = [
         Snapshot(str(row["name"]), int(row["snaptime"]), str(row.get("description", "")), str(row.get("parent", "")))
         for row in rows
         if "snaptime" in row
     ]
-    return sorted(found, key=lambda snapshot: (snapshot.made, snapshot.name))
+    return sorted(snapshots, key=lambda snapshot: (snapshot.made, snapshot.name))
 
 
 def create(
@@ -66,12 +66,12 @@ def create(
     name = name_for(purpose)
     if not possible(api, guest):
         raise SnapshotImpossible(f"A storage of {guest} does not support snapshots.")
-    parameters = {"snapname": name, "description": description[:LONGEST_DESCRIPTION]}
+    parameters = {"snapname": name, "description": description[:MAX_DESCRIPTION]}
     end = _run_task(api, guest, lambda: api.post(f"{guest.path}/snapshot", **parameters), seconds, pace)
-    made = next((snapshot for snapshot in listing(api, guest) if snapshot.name == name), None)
-    if made is None:
+    created = next((snapshot for snapshot in list_snapshots(api, guest) if snapshot.name == name), None)
+    if created is None:
         raise TaskFailed(f"The task succeeded, but {guest} has no snapshot {name}.", upid=end.upid)
-    return replace(made, upid=end.upid.text)
+    return replace(created, upid=end.upid.text)
 
 
 def rollback(
@@ -95,10 +95,12 @@ def _check_newest(api: Api, guest: Guest, name: str) -> None:
 
     If that cannot be read, or Proxmox VE does not list a snapshot, the task itself fails.
     """
-    listed = listing(api, guest)
-    made = next((snapshot.made for snapshot in listed if snapshot.name == name), None)
+    listed = list_snapshots(api, guest)
+    created = next((snapshot.made for snapshot in listed if snapshot.name == name), None)
     newer = [
-        snapshot.name for snapshot in listed if made is not None and (snapshot.made > made or snapshot.parent == name)
+        snapshot.name
+        for snapshot in listed
+        if created is not None and (snapshot.made > created or snapshot.parent == name)
     ]
     if newer and (storages := _newest_only(api, guest, name)):
         program = "pct" if guest.kind == "lxc" else "qm"
@@ -147,7 +149,7 @@ def name_for(purpose: str) -> str:
     """Return a name with our prefix. Raises ValidationFailed if it is invalid in Proxmox VE."""
     name = f"{PREFIX}{purpose}"
     if not purpose or _NAME.fullmatch(name) is None:
-        most = LONGEST_NAME - len(PREFIX)
+        most = MAX_NAME - len(PREFIX)
         raise ValidationFailed(f"A snapshot's purpose has 1 to {most} letters, digits, '_' and '-'.", field="purpose")
     return name
 

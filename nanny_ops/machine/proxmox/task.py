@@ -17,12 +17,12 @@ from nanny_ops.errors import (
     TaskLost,
     TaskUnfinished,
 )
-from nanny_ops.machine.proxmox.refusal import meaning
+from nanny_ops.machine.proxmox.refusal import to_error
 
 #: First and maximum seconds between two status requests.
-FIRST_PAUSE, LONGEST_PAUSE = 0.25, 5.0
+FIRST_PAUSE, MAX_PAUSE = 0.25, 5.0
 #: Lines of a task's log per request, and maximum number of lines.
-PAGE, MOST_LINES = 500, 5000
+PAGE, MAX_LINES = 500, 5000
 #: Lines of the log that are stored with a failure.
 TAIL = 20
 #: Tasks about a guest that do not change it: open consoles, and copies out of a container.
@@ -56,7 +56,7 @@ class Pace:
 
     tick: Callable[[], float] = time.monotonic
     sleep: Callable[[float], None] = time.sleep
-    dice: Callable[[], float] = random.random
+    random: Callable[[], float] = random.random
 
 
 PACE = Pace()
@@ -77,10 +77,10 @@ class Upid:
     @classmethod
     def parse(cls, text: object) -> "Upid":
         """Parse a UPID. Raises ProxmoxError for anything else, such as null if no task was started."""
-        found = _UPID.fullmatch(text) if isinstance(text, str) else None
-        if found is None:
+        match = _UPID.fullmatch(text) if isinstance(text, str) else None
+        if match is None:
             raise ProxmoxError(f"Proxmox VE started no task; it returned {str(text)[:100]!r}.")
-        return cls(found[0], found["node"], found["kind"], found["about"], found["user"], int(found["started"], 16))
+        return cls(match[0], match["node"], match["kind"], match["about"], match["user"], int(match["started"], 16))
 
     @property
     def path(self) -> str:
@@ -110,9 +110,9 @@ def follow(
     if succeeded(exit_status):
         warned = _WARNINGS.fullmatch(exit_status)
         return TaskEnd(upid, int(warned[1]) if warned else 0, lines)
-    what = f"The task {upid.kind} on {upid.node}"
+    subject = f"The task {upid.kind} on {upid.node}"
     details: dict[str, Any] = {"upid": upid, "exit_status": exit_status, "log": lines[-TAIL:]}
-    raise meaning(exit_status, what, **details) or TaskFailed(f"{what} failed: {exit_status[:300]}", **details)
+    raise to_error(exit_status, subject, **details) or TaskFailed(f"{subject} failed: {exit_status[:300]}", **details)
 
 
 def abort(api: Api, upid: Upid, seconds: float = 30.0, *, pace: Pace = PACE) -> str:
@@ -125,14 +125,14 @@ def abort(api: Api, upid: Upid, seconds: float = 30.0, *, pace: Pace = PACE) -> 
 
 
 def log(api: Api, upid: Upid) -> list[str]:
-    """Return a task's log, at most :data:`MOST_LINES` lines. Raises ProxmoxError."""
+    """Return a task's log, at most :data:`MAX_LINES` lines. Raises ProxmoxError."""
     lines: list[str] = []
-    while len(lines) < MOST_LINES:
+    while len(lines) < MAX_LINES:
         page = api.get(f"{upid.path}/log", start=len(lines), limit=PAGE)
         lines += [str(line.get("t", "")) for line in page or []]
         if len(page or []) < PAGE:
             break
-    return lines[:MOST_LINES]
+    return lines[:MAX_LINES]
 
 
 def succeeded(exit_status: str) -> bool:
@@ -149,8 +149,8 @@ def _await_end(api: Api, upid: Upid, seconds: float, pace: Pace, watch: Callable
             return str(status.get("exitstatus", ""))
         if pace.tick() >= until:
             raise TaskUnfinished(f"The task {upid.kind} on {upid.node} has not ended after {seconds:.0f} s.", upid=upid)
-        pace.sleep(min(pause * (0.75 + pace.dice() / 2), max(0.05, until - pace.tick())))
-        pause = min(pause * 1.5, LONGEST_PAUSE)
+        pace.sleep(min(pause * (0.75 + pace.random() / 2), max(0.05, until - pace.tick())))
+        pause = min(pause * 1.5, MAX_PAUSE)
 
 
 def _get_status(api: Api, upid: Upid) -> dict[str, Any] | None:

@@ -26,11 +26,11 @@ from nanny_ops.machine.proxmox.certificate import Check, Trust, is_refusal
 
 #: Maximum size of a response in bytes; a thousand guests need less than half a MiB.
 CAP = 32 * 1024 * 1024
-PIECE = 256 * 1024
+CHUNK_SIZE = 256 * 1024
 #: Maximum number of connections; a node has only three workers, which also serve its users.
 CONNECTIONS = 16
 #: Time limit of a whole body as a multiple of the timeout for a piece of it.
-PATIENCE = 3
+BODY_TIMEOUT_FACTOR = 3
 #: Calls per thread; a few calls are cheaper one after the other over a single connection.
 CALLS_PER_THREAD = 4
 
@@ -38,7 +38,7 @@ Key = TypeVar("Key", bound=Hashable)
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A response as proxmoxer expects it."""
 
     status_code: int
@@ -58,7 +58,7 @@ class Serializer:
         """Store the server's name for messages."""
         self._place = place
 
-    def loads(self, answer: Answer) -> Any:
+    def loads(self, answer: Response) -> Any:
         """Return the data. Raises ProxmoxUnreachable if the body is not JSON of the API."""
         try:
             return msgspec.json.decode(answer.content)["data"]
@@ -70,7 +70,7 @@ class Serializer:
             )
         raise ProxmoxUnreachable(f"The server at {self._place} is not the Proxmox VE API.")
 
-    def loads_errors(self, answer: Answer) -> Any:
+    def loads_errors(self, answer: Response) -> Any:
         """Return the errors of single parameters, None if there are none."""
         try:
             return msgspec.json.decode(answer.content).get("errors")
@@ -102,13 +102,13 @@ class Transport:
         self._headers, self._trust, self._check = dict(headers), trust, trust.checks()[0]
         self._lock, self._pool = threading.Lock(), self._connect(self._check)
 
-    def rest(self) -> None:
+    def close_idle(self) -> None:
         """Close idle connections, which pveproxy would close after five seconds anyway."""
         self._use(self._check, self._connect(self._check))
 
     def request(
         self, method: str, url: str, data: Mapping[str, Any] | None = None, params: Mapping[str, Any] | None = None
-    ) -> Answer:
+    ) -> Response:
         """Send a request; repeat a GET once if its connection was closed. Raises ProxmoxUnreachable."""
         target = urlsplit(url).path + ("?" + _form(params) if params else "")
         body = _form(data) if data else None
@@ -116,13 +116,13 @@ class Transport:
             return self._deliver(method, target, body)
         except ProtocolError as error:
             if method != "GET":
-                raise self._named(error) from None
+                raise self._to_error(error) from None
         except HTTPError as error:
-            raise self._named(error) from None
+            raise self._to_error(error) from None
         try:
             return self._deliver(method, target, body)
         except HTTPError as error:
-            raise self._named(error) from None
+            raise self._to_error(error) from None
 
     def _connect(self, check: Check) -> urllib3.HTTPSConnectionPool:
         wait = urllib3.Timeout(connect=self._timeout, read=self._timeout)
@@ -145,7 +145,7 @@ class Transport:
             used, self._pool, self._check = self._pool, pool, check
         used.close()
 
-    def _deliver(self, method: str, target: str, body: str | None) -> Answer:
+    def _deliver(self, method: str, target: str, body: str | None) -> Response:
         """Send a request; if the certificate is rejected, read the trusted ones again and retry."""
         try:
             return self._send(self._pool, method, target, body)
@@ -167,7 +167,7 @@ class Transport:
                 return answer
         raise refused
 
-    def _send(self, pool: urllib3.HTTPSConnectionPool, method: str, target: str, body: str | None) -> Answer:
+    def _send(self, pool: urllib3.HTTPSConnectionPool, method: str, target: str, body: str | None) -> Response:
         headers = self._headers
         if body is not None:
             headers = {**headers, "Content-Type": "application/x-www-form-urlencoded"}
@@ -177,11 +177,11 @@ class Transport:
             self.peer = _digest(response) or self.peer
             if 300 <= response.status < 400:
                 raise ProxmoxUnreachable(f"{self.place} redirects to another address; set pve_url to the API itself.")
-            return Answer(response.status, response.reason or "", self._read(response))
+            return Response(response.status, response.reason or "", self._read(response))
 
     def _read(self, response: urllib3.BaseHTTPResponse) -> bytes:
-        until, pieces, size = self._tick() + PATIENCE * self._timeout, [], 0
-        while piece := response.read(PIECE):
+        until, pieces, size = self._tick() + BODY_TIMEOUT_FACTOR * self._timeout, [], 0
+        while piece := response.read(CHUNK_SIZE):
             pieces.append(piece)
             size += len(piece)
             if size > CAP:
@@ -190,7 +190,7 @@ class Transport:
                 raise ProxmoxUnreachable(f"{self.place} did not complete its response in time.")
         return b"".join(pieces)
 
-    def _named(self, error: HTTPError) -> ProxmoxUnreachable:
+    def _to_error(self, error: HTTPError) -> ProxmoxUnreachable:
         """Convert an error to a message that says what to do."""
         if isinstance(error, TlsError):
             return ProxmoxUnreachable(self._trust.explain(error, self.place))
@@ -239,12 +239,12 @@ def gather(
     try:
         futures = {key: threads.submit(call) for key, call in calls.items()}
         wait(futures.values(), timeout=max(0.0, until - tick()))
-        found: dict[Key, Any] = {}
+        results: dict[Key, Any] = {}
         for key, future in futures.items():
             error = future.exception() if future.done() else ProxmoxUnreachable("The time of the cycle was over.")
             if error is not None and not isinstance(error, ProxmoxError):
                 raise error
-            found[key] = future.result() if error is None else error
-        return found
+            results[key] = future.result() if error is None else error
+        return results
     finally:
         threads.shutdown(wait=False, cancel_futures=True)

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from math import fsum
 from typing import Any
 
-from nanny_ops.machine.proxmox.guest import whole
+from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.row import number
 
 Entry = Mapping[str, Any]
@@ -25,7 +25,7 @@ def guest(row: Entry, online: bool) -> Body:
     }
     if not online:
         return body
-    body["uptime"] = whole(row.get("uptime"))
+    body["uptime"] = to_int(row.get("uptime"))
     body.update({"cpu": number(row.get("cpu")), "cpus": number(row.get("maxcpu"))})
     body.update({name: _count(row.get(name)) for name in _COUNTS})
     if row.get("type") == "qemu" and not body["disk"]:
@@ -38,7 +38,7 @@ def hour(entries: Sequence[Entry]) -> Body | None:
     known = [entry for entry in entries if entry.get("cpu") is not None]
     if not known:
         return None
-    body: Body = {"until": max(whole(item.get("time")) for item in known), "points": len(known)}
+    body: Body = {"until": max(to_int(item.get("time")) for item in known), "points": len(known)}
     for name in ("cpu", "mem"):
         values = _numbers(known, name)
         body[f"{name}_mean"], body[f"{name}_max"] = _mean(values), max(values, default=None)
@@ -57,7 +57,7 @@ def node(row: Entry, online: bool | None) -> Body:
         return body
     return {
         **body,
-        "uptime": whole(row.get("uptime")),
+        "uptime": to_int(row.get("uptime")),
         "cpu": number(row.get("cpu")),
         "cpus": number(row.get("maxcpu")),
         **{name: _count(row.get(name)) for name in ("mem", "maxmem", "disk", "maxdisk")},
@@ -72,7 +72,7 @@ def storage(row: Entry, online: bool) -> Body:
         "node": str(row["node"]),
         "type": str(row.get("plugintype") or ""),
         "status": str(row.get("status") or UNKNOWN) if online else UNKNOWN,
-        "shared": bool(whole(row.get("shared"))),
+        "shared": bool(to_int(row.get("shared"))),
         "content": ",".join(sorted(str(row.get("content") or "").split(","))),
         "used": _count(row.get("disk")) if active else None,
         "total": _count(row.get("maxdisk")) if active else None,
@@ -85,12 +85,12 @@ def of_type(rows: Sequence[Entry], *kinds: str) -> list[Entry]:
 
 
 def _count(value: Any) -> int | None:
-    found = number(value)
-    return None if found is None else int(found)
+    parsed = number(value)
+    return None if parsed is None else int(parsed)
 
 
 def _numbers(entries: Sequence[Entry], name: str) -> list[float]:
-    return [float(found) for entry in entries if (found := number(entry.get(name))) is not None]
+    return [float(parsed) for entry in entries if (parsed := number(entry.get(name))) is not None]
 
 
 def _mean(values: Sequence[float]) -> float | None:

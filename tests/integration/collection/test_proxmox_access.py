@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from ansible_collections.nanny.ops.plugins.module_utils.pve_access import WORKS, privileges
+from ansible_collections.nanny.ops.plugins.module_utils.pve_access import PERMISSIONS, privileges
 from ansible_collections.nanny.ops.plugins.module_utils.pve_api import Pve, PveError
 from ansible_collections.nanny.ops.plugins.modules.proxmox_access import SPEC, work
 
@@ -80,7 +80,7 @@ def test_the_documented_privileges_are_those_that_are_granted() -> None:
     page = (ROOT / "docs/ansible-reference.md").read_text()
     rows = re.findall(r"^\| (?:always|`(?:look|jobs): (\w+)`) \| [^|]+ \| ([^|]+) \| ([^|]+) \|$", page, re.MULTILINE)
     documented = {work or "look": (eight, eight if nine == "the same" else nine) for work, eight, nine in rows}
-    assert documented.keys() == WORKS.keys()
+    assert documented.keys() == PERMISSIONS.keys()
     for name, spelled in documented.items():
         for text, release in zip(spelled, ("8.4", "9.2"), strict=True):
             named = sorted(re.findall(r"`((?:Sys|VM|Datastore|Pool)\.[\w.]+)`", text))

@@ -13,7 +13,7 @@ from nanny_ops.lab.pve.state.cluster import Cluster, Pool
 from nanny_ops.lab.pve.state.guest import Figures, Guest
 from nanny_ops.lab.pve.state.node import GIB, Node
 from nanny_ops.lab.pve.state.storage import Storage, Volume, local
-from nanny_ops.lab.pve.state.task import Hurried, Tasks
+from nanny_ops.lab.pve.state.task import FastPace, Tasks
 from tests.integration.conformance import rig_guest
 from tests.integration.conformance.naming import Naming
 
@@ -90,7 +90,7 @@ def build(release: str, naming: Naming) -> Rig:
     api = Api(
         cluster,
         _access(release, naming),
-        Tasks(lambda: NOW, Hurried(), lambda work: work()),
+        Tasks(lambda: NOW, FastPace(), lambda work: work()),
         routes.ROUTES,
         lambda: NOW,
         rng=random.Random(1),

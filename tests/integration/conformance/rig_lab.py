@@ -7,7 +7,7 @@ from pathlib import Path
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
-from nanny_ops.lab.pve.state.task import Hurried
+from nanny_ops.lab.pve.state.task import FastPace
 from tests.integration.conformance.naming import RECORDED
 from tests.integration.conformance.rig import build
 
@@ -19,7 +19,7 @@ def opened(release: str, directory: Path, cache: Path, real: frozenset[int] = fr
     image = demo_guest.prepared_image(cache) if real else None
     lab = Lab(LabPlan(len(rig.cluster.nodes), 0, 0, release), directory, cache=cache, refusal_delay=0.05)
     lab.cluster.name, lab.cluster.nodes = rig.cluster.name, rig.cluster.nodes
-    lab.tasks.pace = Hurried()
+    lab.tasks.pace = FastPace()
     lab.cluster.storages, lab.cluster.pools = rig.cluster.storages, rig.cluster.pools
     with lab:
         for guest in rig.cluster.list_guests():

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.target import MARGIN, Call, Problem, RunState
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes import question_round
@@ -176,7 +176,7 @@ class Inside:
         if not self.room.host:
             self.room.end(job_id)
 
-    def explain(self, done: Done) -> Problem | None:
+    def explain(self, done: ProcessResult) -> Problem | None:
         del done
         found = self._unusable()
         return Problem(Outcome.TARGET_LOST, found.reason) if found else None
@@ -194,7 +194,7 @@ class Inside:
             return RunState.GONE
         return RunState.ENDED if run.over else RunState.RUNNING
 
-    def command(self, argv: Sequence[str], seconds: float) -> Done:
+    def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
         del seconds
         self._errand(f"command {argv[0]}")
         self.room.settle()
@@ -202,7 +202,7 @@ class Inside:
             return _done(255, stderr=problem.reason.encode())
         return question_round.answer(argv, self._one) if question_round.is_round(argv) else self._one(argv)
 
-    def _one(self, argv: Sequence[str]) -> Done:
+    def _one(self, argv: Sequence[str]) -> ProcessResult:
         if argv[0] == "df":
             return _done(0, DF.encode())
         if argv[0] == "systemctl":
@@ -210,7 +210,7 @@ class Inside:
             return _done(0, b"active\n") if well else _done(3, b"failed\n")
         return _done(0)
 
-    def start(self, argv: list[str], *, timeout: float, stdout: Path, stderr: Path, **options: Any) -> Done:
+    def start(self, argv: list[str], *, timeout: float, stdout: Path, stderr: Path, **options: Any) -> ProcessResult:
         """Do what a client does that runs a program there, or listens to it again."""
         del stderr
         verb, job_id, word = argv
@@ -255,5 +255,5 @@ class Inside:
         return None if self.room.running else Problem(Outcome.TARGET_STOPPED, "The container is not running.")
 
 
-def _done(code: int | None, stdout: bytes = b"", stderr: bytes = b"", **more: Any) -> Done:
-    return Done(argv=(), exit_code=code, stdout=stdout, stderr=stderr, **more)
+def _done(code: int | None, stdout: bytes = b"", stderr: bytes = b"", **more: Any) -> ProcessResult:
+    return ProcessResult(argv=(), exit_code=code, stdout=stdout, stderr=stderr, **more)

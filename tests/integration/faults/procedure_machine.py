@@ -50,7 +50,7 @@ class ProcedureMachine(Machine):
         match verb:
             case StartJob(job=order):
                 if job.get_state(self.jobs, order.job_id).phase in (JobPhase.ABSENT, JobPhase.READY):
-                    target_busy.demand_free(self.jobs, order)
+                    target_busy.require_free(self.jobs, order)
                 state = job.start(self.jobs, order, launch=lambda home, seal: self._raise(home, seal, step))
                 return self._tend(order.job_id, step) if state.phase is JobPhase.LOST else state
             case GetJob(job_id=job_id):

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 
 #: The program: of the files in the case, the first whose words are all among its own is what it says, and how it ends.
@@ -38,7 +38,7 @@ class System:
             (self.bin / name).write_text(PLAYER % {"case": folder, "recorded": recorded})
             (self.bin / name).chmod(0o755)
 
-    def patch(self, shell: list[str], manager: str, *words: str) -> Done:
+    def patch(self, shell: list[str], manager: str, *words: str) -> ProcessResult:
         """Run a manager's script on this system."""
         script = self.case / f"{manager}.sh"
         script.write_bytes(assembled(script.name))
@@ -51,7 +51,7 @@ class System:
         return (self.case / "calls").read_text().splitlines()
 
 
-def told(done: Done) -> dict[str, Any]:
+def told(done: ProcessResult) -> dict[str, Any]:
     """Return what a run said, as golden files keep it; what depends on the machine of the test is left out."""
     lines = done.stdout.decode().splitlines()
     notes = [json.loads(line.removeprefix("nanny-note ")) for line in lines if line.startswith("nanny-note ")]
@@ -59,7 +59,7 @@ def told(done: Done) -> dict[str, Any]:
     return {"code": done.exit_code, "packages": json.loads(lines[-1]), "notes": kept}
 
 
-def compare(golden: Path, done: Done) -> None:
+def compare(golden: Path, done: ProcessResult) -> None:
     """Compare with a golden file; with NANNY_GOLDEN=write it is written instead."""
     if os.environ.get("NANNY_GOLDEN") == "write":
         golden.write_text(json.dumps(told(done), indent=1) + "\n")

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.run import Done, run
-from nanny_ops.machine.script_run import judge
+from nanny_ops.machine.run import ProcessResult, run
+from nanny_ops.machine.script_run import evaluate
 from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.operation import Outcome
 
@@ -40,7 +40,9 @@ def machine(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def check(machine: Path, *plan: str, shell: tuple[str, ...] = ("dash",), dry_run: bool = False, work: str = "") -> Done:
+def check(
+    machine: Path, *plan: str, shell: tuple[str, ...] = ("dash",), dry_run: bool = False, work: str = ""
+) -> ProcessResult:
     (machine / "plan").write_text("".join(PLAN[one] for one in plan))
     text = '. "$0/common.sh"; . "$0/room.sh"; self=apt.sh dry_run=$2 work=$3; trap - EXIT; check_room "$1"; echo "[]"'
     words = [str(FOLDER), str(machine / "plan"), str(dry_run).lower(), work]
@@ -67,7 +69,7 @@ def test_a_full_boot_stops_a_kernel_and_nothing_else(machine: Path, shell: str) 
         b"/boot has 60 MiB left, but 88 MiB are required for a new kernel and its initramfs. Nothing was changed."
         in done.stderr
     )
-    outcome, reason = judge(done, 60, False, lambda: None)
+    outcome, reason = evaluate(done, 60, False, lambda: None)
     assert (outcome, "/boot has 60 MiB" in reason) == (Outcome.DISK_FULL, True)
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.patch_scripts.replay import told
 
@@ -30,7 +30,7 @@ case " $* " in *INSTALLTIME* | *" --whatprovides "*) ;; *" -qa "*) cat "$HOME/in
 SCRIPTLET = '<message type="info">warning: %post(shop-web-1.1-1.noarch) scriptlet failed, exit status 1</message>\n'
 
 
-def upgrade(home: Path, code: int, said: str = "") -> Done:
+def upgrade(home: Path, code: int, said: str = "") -> ProcessResult:
     (home / "bin").mkdir()
     (home / "root/etc/zypp/repos.d").mkdir(parents=True)
     (home / "root/etc/os-release").write_text('ID="opensuse-leap"\nID_LIKE="suse opensuse"\nVERSION_ID="15.6"\n')

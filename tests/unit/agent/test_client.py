@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nanny_ops.agent.client import Answer, ApiClient, Part
+from nanny_ops.agent.client import ApiClient, Part, Response
 from nanny_ops.errors import AgentRevoked, ForeignHost, IdentityRefused, RateLimited, Rejected, TooLarge, Unreachable
 from nanny_ops.protocol.metrics import Accepted
 from tests.fakes.control_plane import URL, FixedTokens, read_parts, refuse
@@ -34,8 +34,8 @@ class Script:
     async def sleep(self, seconds: float) -> None:
         self.waits.append(seconds)
 
-    def run(self, method: str = "GET", path: str = "/x", **values: Any) -> Answer:
-        async def go() -> Answer:
+    def run(self, method: str = "GET", path: str = "/x", **values: Any) -> Response:
+        async def go() -> Response:
             client = ApiClient(
                 self.url, transport=httpx.MockTransport(self.handle), sleep=self.sleep, random=lambda: 0.5
             )

@@ -9,7 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from nanny_ops.agent.download import LEAST, RESERVE, TRIES, Download
+from nanny_ops.agent.download import MIN_BYTES, RESERVE, TRIES, Download
 from nanny_ops.agent.order import Refused
 from nanny_ops.errors import Unreachable
 from nanny_ops.protocol.release import ARCHIVE_CAP
@@ -65,7 +65,7 @@ class Line:
 
 @pytest.mark.rows("F7")
 def test_a_line_that_needs_a_minute_for_each_piece_brings_it_whole(tmp_path: Path) -> None:
-    line = Line(lambda begin: line.pieces(begin, LEAST, 60))
+    line = Line(lambda begin: line.pieces(begin, MIN_BYTES, 60))
     line.fetch(tmp_path / "x")
     assert (tmp_path / "x").read_bytes() == CONTENT
     assert line.begun == [0]
@@ -115,7 +115,7 @@ def test_what_is_wrong_is_named_and_leaves_nothing(tmp_path: Path) -> None:
 
 def test_it_waits_as_long_as_it_is_asked_to(tmp_path: Path) -> None:
     busy = httpx.Response(503, headers={"Retry-After": "90"})
-    line = Line(lambda begin: busy if len(line.begun) == 1 else line.pieces(begin, LEAST, 1))
+    line = Line(lambda begin: busy if len(line.begun) == 1 else line.pieces(begin, MIN_BYTES, 1))
     line.fetch(tmp_path / "x")
     assert line.pauses == [90]
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.agent.client import Answer
+from nanny_ops.agent.client import Response
 from nanny_ops.agent.enrollment import DeviceFlow, Tokens, TokenStore, to_file
 from nanny_ops.errors import (
     AccessDenied,
@@ -116,13 +116,13 @@ class Plane:
         self.answers, self.bodies, self.waits, self.lines = list(answers), [], [], []
         self.time = NOON
 
-    async def post(self, body: object) -> Answer:
+    async def post(self, body: object) -> Response:
         self.bodies.append(body)
         await asyncio.sleep(0)
         answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         if isinstance(answer, Exception):
             raise answer
-        return Answer(200, json.dumps(answer).encode())
+        return Response(200, json.dumps(answer).encode())
 
     async def sleep(self, seconds: float) -> None:
         self.waits.append(seconds)
@@ -265,12 +265,12 @@ def test_an_identity_that_changed_during_a_refresh_is_never_overwritten(tmp_path
     other = to_file(TokenAnswer(**{**GRANTED, "agent_id": "agent-2"}), NOON)
     calm = plane.post
 
-    async def registered_meanwhile(body: object) -> Answer:
+    async def registered_meanwhile(body: object) -> Response:
         answer = await calm(body)
         store.save(other)
         return answer
 
-    async def removed_meanwhile(body: object) -> Answer:
+    async def removed_meanwhile(body: object) -> Response:
         answer = await calm(body)
         store.remove()
         return answer

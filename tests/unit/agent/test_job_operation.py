@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from nanny_ops.agent.job_operation import JobOperation, vmid_of
-from nanny_ops.agent.machine_client import InProcess
+from nanny_ops.agent.machine_client import InProcessClient
 from nanny_ops.agent.operations import OPERATIONS, Operation
 from nanny_ops.agent.order import Finding, Order
 from nanny_ops.agent.spool import Spool
@@ -193,7 +193,7 @@ class Echo(JobOperation[RebootRecord]):
 
 def test_a_new_kind_that_runs_a_script_needs_no_code_on_the_machine(bench: Bench) -> None:
     """By real processes: what is prepared here is all that there is."""
-    bench.machine = InProcess(perform, jobs_dir=bench.folder / "jobs")  # type: ignore[assignment]
+    bench.machine = InProcessClient(perform, jobs_dir=bench.folder / "jobs")  # type: ignore[assignment]
     bench.operations, bench.pause = (Echo,), 0.1
     assert bench.run(REBOOT) == {"outcome": "ok", "said": "hello\n", "id": "op-1"}
     assert list((bench.folder / "jobs").iterdir()) == []

@@ -304,7 +304,7 @@ def test_what_the_control_plane_wants_to_know_is_handed_on() -> None:
     async def go() -> Run:
         plane, stream = FakeControlPlane(), Stream(8, [], connect=CONNECT + questions)
         plane.stream = stream.open
-        run = Run(plane, asked=asked.append)
+        run = Run(plane, on_question=asked.append)
         await run.until(stream.done)
         return run
 

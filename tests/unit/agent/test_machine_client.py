@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.agent.machine_client import InProcess, Split
+from nanny_ops.agent.machine_client import InProcessClient, SplitClient
 from nanny_ops.errors import DiskFull, MachineError
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import CancelJob, DeleteJob, GetJob, JobPhase, JobState, ReadMetrics
@@ -22,7 +22,7 @@ def test_a_verb_is_carried_out_in_a_thread_with_the_jobs_directory(tmp_path: Pat
         seen.append((verb, jobs_dir, threading.current_thread() is threading.main_thread()))
         return "answer"
 
-    machine = InProcess(perform, jobs_dir=tmp_path)
+    machine = InProcessClient(perform, jobs_dir=tmp_path)
     assert asyncio.run(machine.do(GetJob(job_id="a"))) == "answer"
     machine.close()
     assert seen == [(GetJob(job_id="a"), tmp_path, False)]
@@ -32,7 +32,7 @@ def test_what_goes_wrong_comes_through(tmp_path: Path) -> None:
     def perform(_verb: Any, *, jobs_dir: Path) -> None:
         raise DiskFull
 
-    machine = InProcess(perform, jobs_dir=tmp_path)
+    machine = InProcessClient(perform, jobs_dir=tmp_path)
     with pytest.raises(DiskFull):
         asyncio.run(machine.do(GetJob(job_id="a")))
     machine.close()
@@ -44,7 +44,7 @@ def test_a_verb_has_a_deadline(tmp_path: Path) -> None:
     def perform(_verb: Any, *, jobs_dir: Path) -> None:
         release.wait(10)
 
-    machine = InProcess(perform, jobs_dir=tmp_path, deadline=0.02)
+    machine = InProcessClient(perform, jobs_dir=tmp_path, deadline=0.02)
     with pytest.raises(MachineError, match="GetJob took longer"):
         asyncio.run(machine.do(GetJob(job_id="a")))
     release.set()
@@ -61,7 +61,7 @@ def test_a_reading_that_hangs_takes_no_second_thread_and_no_job_waits_for_it(tmp
             release.wait(10)
         return "answer"
 
-    machine = InProcess(perform, jobs_dir=tmp_path, deadline=0.05)
+    machine = InProcessClient(perform, jobs_dir=tmp_path, deadline=0.05)
 
     async def go() -> None:
         for _ in range(6):
@@ -78,10 +78,11 @@ def test_a_reading_that_hangs_takes_no_second_thread_and_no_job_waits_for_it(tmp
 def test_a_verb_that_hangs_does_not_keep_the_process_from_ending(tmp_path: Path) -> None:
     program = (
         "import asyncio, time, pathlib\n"
-        "from nanny_ops.agent.machine_client import InProcess\n"
+        "from nanny_ops.agent.machine_client import InProcessClient\n"
         "from nanny_ops.errors import MachineError\n"
         "from nanny_ops.machine.verbs import ReadMetrics\n"
-        "machine = InProcess(lambda verb, *, jobs_dir: time.sleep(30), jobs_dir=pathlib.Path('.'), deadline=0.05)\n"
+        "machine = InProcessClient(lambda verb, *, jobs_dir: time.sleep(30), "
+        "jobs_dir=pathlib.Path('.'), deadline=0.05)\n"
         "try:\n    asyncio.run(machine.do(ReadMetrics()))\nexcept MachineError:\n    machine.close()\n"
     )
     done = run([sys.executable, "-c", program], timeout=10)
@@ -95,7 +96,7 @@ def test_what_needs_root_is_for_the_helper(tmp_path: Path) -> None:
     def perform(verb: Any, *, jobs_dir: Path) -> Any:
         return JobState(job_id="a", phase=JobPhase.ABSENT) if isinstance(verb, GetJob) else type(verb).__name__
 
-    split = Split(InProcess(perform, jobs_dir=tmp_path), helper)
+    split = SplitClient(InProcessClient(perform, jobs_dir=tmp_path), helper)
     asked = (ReadMetrics(), GetJob(job_id="a"), DeleteJob(job_id="a"), step("df /"))
 
     async def go() -> list[Any]:
@@ -118,7 +119,7 @@ def test_a_job_begun_before_there_was_a_helper_is_seen_to_its_end(tmp_path: Path
         done.append(type(verb).__name__)
         return JobState(job_id="a", phase=JobPhase.RUNNING)
 
-    split = Split(InProcess(perform, jobs_dir=tmp_path), helper)
+    split = SplitClient(InProcessClient(perform, jobs_dir=tmp_path), helper)
     assert asyncio.run(split.do(GetJob(job_id="a"))).phase is JobPhase.RUNNING
     asyncio.run(split.do(CancelJob(job_id="a")))
     assert done == ["GetJob", "GetJob", "GetJob", "CancelJob"]

@@ -11,7 +11,7 @@ import httpx
 import pytest
 from fastapi.testclient import TestClient
 
-from nanny_ops.agent.offline_schedule import NAME, ScheduleKeeper
+from nanny_ops.agent.offline_schedule import NAME, OfflineScheduler
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
 from nanny_ops.control.services import schedule_run
@@ -74,7 +74,7 @@ class Node:
         context.trust.local = [key_trust.pinned(key, "enrolment", self.now) for key in keys]
         spool = Spool(self.folder / "spool.db", cap=10)
         worker = Worker(context, spool)
-        keeper = ScheduleKeeper(context, spool, worker, SimpleNamespace(state_dir=self.folder, pull_interval=120))
+        keeper = OfflineScheduler(context, spool, worker, SimpleNamespace(state_dir=self.folder, pull_interval=120))
         for record in received:
             worker.submit("patch_operations", "create", record)
         worker.resume()

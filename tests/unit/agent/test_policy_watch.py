@@ -73,7 +73,7 @@ def owner(tmp_path: Path) -> Owner:
 
 def test_a_changed_file_counts_for_the_next_order(owner: Owner) -> None:
     taken: list[Any] = []
-    submit = owner.watch.ahead_of(lambda *order: taken.append((order, len(owner.user.given))))
+    submit = owner.watch.wrap_receiver(lambda *order: taken.append((order, len(owner.user.given))))
     submit("topic", "create", {"id": "1"})
     owner.now += 60
     owner.write("")
@@ -113,12 +113,12 @@ def test_a_broken_file_changes_nothing_and_is_said_once(owner: Owner, caplog: py
 
 
 def test_who_asks_is_told_at_once(owner: Owner) -> None:
-    owner.live(lambda: owner.watch.asked("policy", lambda _name: None), 1)
+    owner.live(lambda: owner.watch.on_question("policy", lambda _name: None), 1)
     assert [one["modes"] for one in owner.told()] == [["dry-run"]]
 
 
 def test_it_is_told_by_itself_when_it_has_changed(owner: Owner, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(policy_watch, "EVERY", 0.01)
+    monkeypatch.setattr(policy_watch, "POLL_INTERVAL", 0.01)
 
     def change() -> None:
         owner.now += 60
@@ -132,7 +132,7 @@ def test_it_is_told_by_itself_when_it_has_changed(owner: Owner, monkeypatch: pyt
 def test_what_does_not_arrive_is_told_again_and_an_older_control_plane_is_left_alone(
     owner: Owner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(policy_watch, "EVERY", 0.01)
+    monkeypatch.setattr(policy_watch, "POLL_INTERVAL", 0.01)
     answers = [503, 503, 404]
     owner.plane.rules.append(lambda asked: refuse(answers.pop(0)) if asked.url.path == PATH and answers else None)
     owner.live(lambda: None, 3)
@@ -141,5 +141,5 @@ def test_what_does_not_arrive_is_told_again_and_an_older_control_plane_is_left_a
 
 def test_proxmox_is_read_anew_when_somebody_wants_to_know(owner: Owner) -> None:
     hastened: list[str] = []
-    owner.watch.asked("proxmox", hastened.append)
+    owner.watch.on_question("proxmox", hastened.append)
     assert (len(owner.user.given), hastened) == (1, ["proxmox"])

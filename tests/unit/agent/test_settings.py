@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.agent.settings import SETTINGS, Settings, enrollment_token, is_loopback, load, nearest, static_token
+from nanny_ops.agent.settings import SETTINGS, Settings, enrollment_token, is_loopback, load, static_token, suggest
 from nanny_ops.errors import SettingsError
 from tests.saved_file import SAVES
 
@@ -98,7 +98,7 @@ def test_a_slip_in_a_key_is_named_with_the_nearest(tmp_path: Path) -> None:
 
 
 def test_nothing_like_it_is_said_without_a_guess() -> None:
-    assert nearest("zzzz", ["metrics_interval"]) == "."
+    assert suggest("zzzz", ["metrics_interval"]) == "."
 
 
 @pytest.mark.parametrize("value", ["0", "-5", "abc", "3.5", "9999999", "", " "])

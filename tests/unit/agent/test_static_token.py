@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from nanny_ops.agent.client import ApiClient
-from nanny_ops.agent.static_token import NAME, StaticToken, ask, recall
+from nanny_ops.agent.static_token import NAME, StaticToken, look_up_agent, read_cached_identity
 from nanny_ops.errors import IdentityRefused, Rejected, SettingsError, Unreachable
 from nanny_ops.protocol.enrollment import AgentIdentity
 from tests.fakes.control_plane import NOON, URL, no_sleep, refuse
@@ -64,7 +64,7 @@ def test_it_learns_for_whom_it_speaks_and_remembers_without_the_secret(dependenc
     dependencies.setting = "nsk_two"
     assert dependencies.start().agent_id == ""
     dependencies.kept.write_text("{")
-    assert recall(dependencies.kept, "nsk_one") is None
+    assert read_cached_identity(dependencies.kept, "nsk_one") is None
 
 
 def test_it_is_asked_about_once_an_hour(dependencies: Dependencies) -> None:
@@ -143,6 +143,6 @@ def test_only_the_control_planes_own_word_ends_an_identity(answer: httpx.Respons
 
     client = ApiClient(URL, transport=httpx.MockTransport(reply), sleep=no_sleep, random=lambda: 0.5)
     with pytest.raises(wrong):
-        asyncio.run(ask(client, "nsk_one"))
+        asyncio.run(look_up_agent(client, "nsk_one"))
     assert {one.headers["Authorization"] for one in seen} == {"Bearer nsk_one"}
     assert {one.url.path for one in seen} == {"/api/agent-identity"}

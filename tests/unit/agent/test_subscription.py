@@ -3,16 +3,16 @@
 from datetime import UTC, datetime
 from pathlib import Path
 
-from nanny_ops.agent.subscription import LONGEST, NAME, Notes, Subscription, read
+from nanny_ops.agent.subscription import MAX_REASON, NAME, StatusFile, Subscription, read
 
 AT = datetime(2026, 12, 18, 18, tzinfo=UTC)
 
 
 def test_it_is_written_when_it_changes(tmp_path: Path) -> None:
     assert read(tmp_path) is None
-    notes = Notes(tmp_path, lambda: AT)
+    notes = StatusFile(tmp_path, lambda: AT)
     notes.note("x" * 1000)
-    assert read(tmp_path) == Subscription(reason="x" * LONGEST, since="2026-12-18T18:00:00.000Z")
+    assert read(tmp_path) == Subscription(reason="x" * MAX_REASON, since="2026-12-18T18:00:00.000Z")
     (tmp_path / NAME).unlink()
     notes.note("x" * 1000)
     assert read(tmp_path) is None
@@ -21,6 +21,6 @@ def test_it_is_written_when_it_changes(tmp_path: Path) -> None:
 
 
 def test_a_file_that_cannot_be_used_costs_nothing_else(tmp_path: Path) -> None:
-    Notes(tmp_path / "missing", lambda: AT).note("")
+    StatusFile(tmp_path / "missing", lambda: AT).note("")
     (tmp_path / NAME).write_text("[")
     assert read(tmp_path) is None

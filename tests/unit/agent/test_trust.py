@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from nanny_ops.agent.order import Refused
 from nanny_ops.agent.trust import Trust, pin
 from nanny_ops.errors import ProgramMissing, Unreachable
-from nanny_ops.machine.key_trust import MOST_CHECKS
+from nanny_ops.machine.key_trust import MAX_CHECKS
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.machine.policy import ANY_KEY, OFFLINE, Policy
 from nanny_ops.machine.signature import verify
@@ -328,5 +328,5 @@ def test_a_flood_of_words_costs_a_bounded_number_of_checks(bench: Bench, own: Ke
     bench.enrol(own.told())
     keys = [Key() for _ in range(60)]
     bench.learn(*(key.told(own.vouch(own)) for key in keys))
-    assert len(counted) == MOST_CHECKS < len(keys)
+    assert len(counted) == MAX_CHECKS < len(keys)
     assert bench.names() == [own.name]

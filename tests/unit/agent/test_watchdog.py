@@ -16,23 +16,23 @@ class Clock:
 
 def test_a_loop_that_falls_silent_is_late() -> None:
     clock = Clock()
-    pulse = Heartbeats(clock)
-    link, drain = pulse.expect("link", 10), pulse.expect("drain", 30)
+    heartbeats = Heartbeats(clock)
+    link, drain = heartbeats.expect("link", 10), heartbeats.expect("drain", 30)
     clock.now = 20
     drain()
-    assert pulse.late() == ["link"]
+    assert heartbeats.overdue() == ["link"]
     link()
-    assert pulse.late() == []
+    assert heartbeats.overdue() == []
     clock.now = 100
-    assert pulse.late() == ["drain", "link"]
-    pulse.rest()
-    assert pulse.late() == []
+    assert heartbeats.overdue() == ["drain", "link"]
+    heartbeats.clear()
+    assert heartbeats.overdue() == []
 
 
 def test_nothing_is_fed_while_a_loop_is_late(caplog: pytest.LogCaptureFixture) -> None:
     clock, fed = Clock(), []
-    pulse = Heartbeats(clock)
-    beat = pulse.expect("link", 10)
+    heartbeats = Heartbeats(clock)
+    beat = heartbeats.expect("link", 10)
 
     async def sleep(seconds: float) -> None:
         clock.now += seconds
@@ -42,6 +42,6 @@ def test_nothing_is_fed_while_a_loop_is_late(caplog: pytest.LogCaptureFixture) -
             raise asyncio.CancelledError
 
     with pytest.raises(asyncio.CancelledError):
-        asyncio.run(feed(pulse, lambda: fed.append(clock.now), 5, sleep))
+        asyncio.run(feed(heartbeats, lambda: fed.append(clock.now), 5, sleep))
     assert fed == [0, 5, 10, 20, 25, 30]
     assert caplog.text.count("event=stuck loops=link") == 2

@@ -19,7 +19,7 @@ from nanny_ops.agent.app import Dependencies
 from nanny_ops.agent.enrollment import TokenStore
 from nanny_ops.agent.settings import Settings, load
 from nanny_ops.agent.spool import Spool
-from nanny_ops.agent.subscription import Notes
+from nanny_ops.agent.subscription import StatusFile
 from nanny_ops.cli import node, node_status
 from nanny_ops.errors import (
     AccessDenied,
@@ -294,7 +294,7 @@ def test_status_sees_a_running_daemon_and_prints_a_table(machine: Machine, capsy
 
 def test_status_says_whether_events_come_and_why_not(machine: Machine, capsys: Any) -> None:
     machine.register()
-    notes = Notes(machine.home, lambda: datetime(2026, 12, 18, 18, tzinfo=UTC))
+    notes = StatusFile(machine.home, lambda: datetime(2026, 12, 18, 18, tzinfo=UTC))
     notes.note("The stream's first event is 'PB_CONNECT'.")
     assert status(machine, capsys)[1]["subscription"]["reason"] == "the daemon does not run"
     with lock.hold(machine.home):

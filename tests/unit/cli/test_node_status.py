@@ -74,7 +74,7 @@ def test_why_proxmox_is_not_read_is_said(machine: Machine, capsys: Any) -> None:
     machine.home.mkdir()
     with lock.hold(machine.home):
         assert "not read it yet" in state()["reason"]
-        notes = subscription.Notes(machine.home, now, subscription.PROXMOX)
+        notes = subscription.StatusFile(machine.home, now, subscription.PROXMOX)
         notes.note("The API token may see nothing.")
         assert (state()["read"], state()["reason"]) == (False, "The API token may see nothing.")
         machine.run("status")

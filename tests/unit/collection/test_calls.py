@@ -99,7 +99,7 @@ def _subscripts(file: Path) -> Iterator[str]:
             and isinstance(node.slice, ast.Constant)
             and isinstance(node.slice.value, str)
             and isinstance(node.value, ast.Name)
-            and node.value.id not in {"options", "body", "result", "found"}
+            and node.value.id not in {"options", "body", "result"}
         ):
             yield node.slice.value
 

@@ -26,14 +26,14 @@ def source() -> ModuleType:
 
 
 def test_lines_become_events(source: ModuleType) -> None:
-    lines = source.Lines()
+    lines = source.EventParser()
     said = [": ping", "", "event: record", "id: 7", "data: {", "data:}", "", "retry: 5", ""]
-    assert [event for line in said if (event := lines.take(line))] == [("record", "7", "{\n}")]
+    assert [event for line in said if (event := lines.feed(line))] == [("record", "7", "{\n}")]
 
 
 def test_the_position_survives(source: ModuleType, tmp_path: Path) -> None:
     file = tmp_path / "seq"
-    source.Position(str(file)).keep("12")
+    source.Position(str(file)).save("12")
     assert source.Position(str(file)).seq == "12"
     assert [path.name for path in tmp_path.iterdir()] == ["seq"]
     file.write_text("moon")
@@ -46,7 +46,7 @@ def test_the_position_survives(source: ModuleType, tmp_path: Path) -> None:
     ("kinds", "fits"), [([], True), (["guest"], True), (["guest.started"], True), (["gue"], False), (["node"], False)]
 )
 def test_kinds_and_families_of_kinds(source: ModuleType, kinds: list[str], fits: bool) -> None:
-    assert source.fits("guest.started", kinds) is fits
+    assert source.matches("guest.started", kinds) is fits
 
 
 @pytest.mark.parametrize(
@@ -63,10 +63,10 @@ def test_what_is_lost_is_told_as_a_gap(source: ModuleType, tmp_path: Path) -> No
     (tmp_path / "seq").write_text("1\n")
     position = source.Position(str(tmp_path / "seq"))
     gap = ("gap", "9", '{"last_seen": 1, "resumes_after": 9}')
-    asyncio.run(source.hand_over("https://ops", gap, position, source.Way(queue, {}), ["gap"]))
+    asyncio.run(source.deliver("https://ops", gap, position, source.EventSink(queue, {}), ["gap"]))
     assert queue.get_nowait()["nanny"] == {"kind": "gap", "last_seen": 1, "resumes_after": 9, "seq": 9}
     assert position.seq == "9"
-    asyncio.run(source.hand_over("https://ops", gap, position, source.Way(queue, {}), ["patch"]))
+    asyncio.run(source.deliver("https://ops", gap, position, source.EventSink(queue, {}), ["patch"]))
     assert queue.empty()
 
 
@@ -80,12 +80,12 @@ def test_the_number_is_kept_when_the_engine_has_stored_the_event(source: ModuleT
         queue: asyncio.Queue[Any] = asyncio.Queue()
         stored: asyncio.Queue[Any] = asyncio.Queue()
         position = source.Position(str(tmp_path / "deep" / "seq"))
-        way = source.Way(queue, {"eda_feedback_queue": stored})
-        handing = asyncio.create_task(source.hand_over("https://ops", record(7), position, way, []))
+        way = source.EventSink(queue, {"eda_feedback_queue": stored})
+        handing = asyncio.create_task(source.deliver("https://ops", record(7), position, way, []))
         event = await queue.get()
         await asyncio.sleep(0)
         before = position.seq
-        way.late = 0.01  # a second, so that what the engine has stored is on its disk
+        way.save_delay = 0.01  # a second, so that what the engine has stored is on its disk
         await stored.put(event)
         await handing
         assert not position.path.exists()
@@ -100,24 +100,24 @@ def test_the_number_is_kept_when_the_engine_has_stored_the_event(source: ModuleT
 
 def test_an_engine_that_takes_nothing_ends_the_source(source: ModuleType, tmp_path: Path) -> None:
     position = source.Position(str(tmp_path / "seq"))
-    way = source.Way(asyncio.Queue(), {"eda_feedback_queue": asyncio.Queue()}, patience=0)
-    with pytest.raises(source.NotTaken, match="was not taken"):
-        asyncio.run(source.hand_over("https://ops", record(7), position, way, []))
+    way = source.EventSink(asyncio.Queue(), {"eda_feedback_queue": asyncio.Queue()}, timeout=0)
+    with pytest.raises(source.NotAccepted, match="was not taken"):
+        asyncio.run(source.deliver("https://ops", record(7), position, way, []))
     assert position.seq == "", "begun anew, it tells that event again"
 
 
 def test_plays_are_limited_to_the_host_unless_they_are_for_others(source: ModuleType, tmp_path: Path) -> None:
     queue: asyncio.Queue[Any] = asyncio.Queue()
     for limited in (True, False):
-        way = source.Way(queue, {"limit_to_host": limited})
-        asyncio.run(source.hand_over("https://ops", record(7), source.Position(None), way, []))
+        way = source.EventSink(queue, {"limit_to_host": limited})
+        asyncio.run(source.deliver("https://ops", record(7), source.Position(None), way, []))
     assert queue.get_nowait()["meta"]["hosts"] == ["web"]
     assert "hosts" not in queue.get_nowait()["meta"]
 
 
 def test_no_text_names_other_signs_for_templates(source: ModuleType) -> None:
     told = {"reason": "#jinja2:variable_start_string:'[['\n[[ 1 ]]", "name": "a #jinja2: b"}
-    found = source.inert(told)
+    found = source.escape_templates(told)
     assert found["reason"].startswith("# jinja2:")
     assert found["name"] == told["name"]
 
@@ -143,4 +143,4 @@ def test_a_name_that_ansible_reads_as_many_hosts_is_nobodys(source: ModuleType, 
     [("40", 40), ("Fri, 18 Dec 2026 18:00:40 GMT", 40), ("soon", 0), ("", 0), ("Fri, 99 Dec 2026 18:00:40 GMT", 0)],
 )
 def test_it_waits_as_long_as_it_is_asked_to(source: ModuleType, after: str, seconds: float) -> None:
-    assert source.wanted({"Retry-After": after, "Date": "Fri, 18 Dec 2026 18:00:00 GMT"}) == seconds
+    assert source.retry_after({"Retry-After": after, "Date": "Fri, 18 Dec 2026 18:00:00 GMT"}) == seconds

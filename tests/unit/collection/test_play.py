@@ -19,8 +19,8 @@ def test_a_report_is_taken_as_it_is_sent() -> None:
 
 
 def test_what_is_sent_at_most_is_taken() -> None:
-    assert play.MOST_HOSTS <= wire.MOST_HOSTS
-    assert play.MOST_TASKS + play.RESERVE <= wire.MOST_TASKS
-    assert play.MESSAGE <= wire.MESSAGE
-    assert play.DIFF <= wire.DIFF
-    assert play.ALL < wire.MOST_LETTERS
+    assert play.MAX_HOSTS <= wire.MAX_HOSTS
+    assert play.MAX_TASKS + play.RESERVE <= wire.MAX_TASKS
+    assert play.MAX_MESSAGE <= wire.MESSAGE
+    assert play.MAX_DIFF <= wire.DIFF
+    assert play.MAX_CHARACTERS < wire.MAX_CHARACTERS

@@ -24,7 +24,7 @@ def test_a_ca_file_counts_as_editors_save_it(source: object, tmp_path: Path, sav
     file = tmp_path / "ca.pem"
     file.write_bytes(SAVES[save](text))
     with readable(str(file)) as path:
-        found = [control_plane.make_context(cafile=path), source.trust(str(file))]  # type: ignore[attr-defined]
+        found = [control_plane.make_context(cafile=path), source.make_context(str(file))]  # type: ignore[attr-defined]
     for context in found:
         assert context.get_ca_certs(binary_form=True) == [ssl.PEM_cert_to_DER_cert(text)]
 
@@ -35,6 +35,6 @@ def test_a_private_ca_may_lack_key_usage(
 ) -> None:
     be_strict(monkeypatch)
     assert ssl.create_default_context().verify_flags & ssl.VERIFY_X509_STRICT
-    context = make() if make else source.trust(None)  # type: ignore[attr-defined]
+    context = make() if make else source.make_context(None)  # type: ignore[attr-defined]
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
     assert (context.verify_mode, context.check_hostname) == (ssl.CERT_REQUIRED, True)

@@ -10,8 +10,8 @@ from ansible_collections.nanny.ops.plugins.plugin_utils import carried, report, 
 from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Ended
 
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.run import Done
-from nanny_ops.machine.script_run import judge
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.machine.script_run import evaluate
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import PatchReport
@@ -41,7 +41,7 @@ NOTES = [
     {"kind": "ended", "how": "well"},
     {"kind": "ended", "how": ["partial"]},
     {"kind": ["left"], "name": "a"},
-    {"kind": "conffile", "path": "x" * note.LONGEST_NOTE},
+    {"kind": "conffile", "path": "x" * note.MAX_NOTE},
     [],
 ]
 #: What a script may say of its end, and its last line.
@@ -82,15 +82,15 @@ def test_an_end_has_the_same_outcome_and_reason(code: int) -> None:
     stderr = b"https://me:geheim@example.com/ failed\n\n"
     for how, last, seconds in itertools.product(ENDS, LISTS, (3, 60)):
         stdout = lines({"kind": "ended", "how": how}) + last
-        done = Done(argv=("sh",), exit_code=code, stdout=stdout, stderr=stderr, seconds=seconds)
-        outcome, reason = judge(done, 60, False, lambda: None)
-        assert verdict.judged(Ended(code, seconds, stdout, stderr), 60) == (outcome.value, reason)
+        done = ProcessResult(argv=("sh",), exit_code=code, stdout=stdout, stderr=stderr, seconds=seconds)
+        outcome, reason = evaluate(done, 60, False, lambda: None)
+        assert verdict.evaluate(Ended(code, seconds, stdout, stderr), 60) == (outcome.value, reason)
 
 
 @pytest.mark.parametrize("system", SYSTEMS, ids=lambda one: f"{one['id']} {one['version']}")
 def test_a_system_gets_the_script_that_the_control_plane_gives_it(system: dict[str, str]) -> None:
     text = f'ID={system["id"]}\nID_LIKE="{system["like"]}"\nVERSION_ID="{system["version"]}"\n'
-    found = carried.script_for(carried.words(text))
+    found = carried.script_for(carried.system_ids(text))
     assert found == script_for([f"{system['id']}:{system['version']}", *system["like"].split()])
     assert found[0] == system["script"]
 

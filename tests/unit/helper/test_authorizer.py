@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.errors import MachineError, VerbRefused
-from nanny_ops.helper.authorizer import LARGEST_VMID, LONGEST_WORD, MOST_WORDS, Authorizer, check_id, check_update
+from nanny_ops.helper.authorizer import MAX_VMID, MAX_WORD, MAX_WORDS, Authorizer, check_id, check_update
 from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.frame import SCRIPT_CAP
 from nanny_ops.machine.plan import HookScript, Plan
@@ -82,7 +82,7 @@ def test_no_id_is_a_path_or_an_option(job_id: str) -> None:
         {"vmid": 0},
         {"vmid": 99},
         {"vmid": -1},
-        {"vmid": LARGEST_VMID + 1},
+        {"vmid": MAX_VMID + 1},
         {"timeout_seconds": 0},
         {"timeout_seconds": 86_401},
         {"output_cap": 0},
@@ -90,9 +90,9 @@ def test_no_id_is_a_path_or_an_option(job_id: str) -> None:
         {"argv": []},
         {"argv": ["--security-only", "--dry-run"]},
         {"argv": ["--dry-run", "a\0b"]},
-        {"argv": ["--dry-run", "x" * (LONGEST_WORD + 1)]},
-        {"argv": ["--dry-run", *["x"] * MOST_WORDS]},
-        {"argv": ["--dry-run", *["x" * LONGEST_WORD] * 4]},
+        {"argv": ["--dry-run", "x" * (MAX_WORD + 1)]},
+        {"argv": ["--dry-run", *["x"] * MAX_WORDS]},
+        {"argv": ["--dry-run", *["x" * MAX_WORD] * 4]},
         {"claim": "a\nb"},
         {"claim": "x" * 65},
         {"job_id": "../../etc/cron.d/x"},

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.helper.file_ownership import demand, make_folder
+from nanny_ops.helper.file_ownership import check_path, make_folder
 
 
 def test_a_file_of_ones_own_is_believed(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
     file.touch(mode=0o644)
-    demand(file)
+    check_path(file)
 
 
 def test_what_others_may_write_is_not(tmp_path: Path) -> None:
@@ -20,7 +20,7 @@ def test_what_others_may_write_is_not(tmp_path: Path) -> None:
     file.touch()
     file.chmod(0o664)
     with pytest.raises(SettingsError, match="may be changed by others"):
-        demand(file)
+        check_path(file)
 
 
 def test_nor_what_lies_where_others_may_write(tmp_path: Path) -> None:
@@ -29,11 +29,11 @@ def test_nor_what_lies_where_others_may_write(tmp_path: Path) -> None:
     (folder / "file").touch(mode=0o600)
     folder.chmod(0o777)
     with pytest.raises(SettingsError, match="may be changed by others"):
-        demand(folder / "file")
+        check_path(folder / "file")
     link = tmp_path / "link"
     link.symlink_to(folder / "file")
     with pytest.raises(SettingsError, match="may be changed by others"):
-        demand(link)
+        check_path(link)
 
 
 def test_nor_what_a_link_names_that_others_may_replace(tmp_path: Path) -> None:
@@ -43,15 +43,15 @@ def test_nor_what_a_link_names_that_others_may_replace(tmp_path: Path) -> None:
     open_to_all.mkdir()
     (open_to_all / "link").symlink_to("../file")
     chain.symlink_to(open_to_all / "link")
-    demand(chain)
+    check_path(chain)
     open_to_all.chmod(0o777)
     for link in (open_to_all / "link", chain):
         with pytest.raises(SettingsError, match="may be changed by others"):
-            demand(link)
+            check_path(link)
     chain.unlink()
     chain.symlink_to(chain)
     with pytest.raises(SettingsError, match="cannot be used"):
-        demand(chain)
+        check_path(chain)
 
 
 def test_nor_another_users_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -62,12 +62,12 @@ def test_nor_another_users_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     else:
         monkeypatch.setattr(os, "geteuid", lambda: 12345)
     with pytest.raises(SettingsError, match="does not belong to root"):
-        demand(file)
+        check_path(file)
 
 
 def test_what_is_not_there_is_a_setting_that_is_wrong(tmp_path: Path) -> None:
     with pytest.raises(SettingsError, match="cannot be used"):
-        demand(tmp_path / "none")
+        check_path(tmp_path / "none")
 
 
 def test_a_folder_is_made_that_nobody_may_list_and_an_open_one_refused(tmp_path: Path) -> None:

@@ -124,7 +124,7 @@ def test_the_folder_does_not_grow_without_end(tmp_path: Path, monkeypatch: pytes
         def authorize(self, job: ScriptJob) -> ScriptJob:
             return job
 
-    monkeypatch.setattr(job_verbs, "MOST_JOBS", 1)
+    monkeypatch.setattr(job_verbs, "MAX_JOBS", 1)
     lie_down(tmp_path, "other")
     with pytest.raises(DiskFull, match="have not been collected"):
         make(tmp_path, Willing()).do(StartJob(job=JOB))

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from nanny_ops.errors import SettingsError, VerbRefused
 from nanny_ops.helper.keyring import Keyring
-from nanny_ops.machine.key_trust import first
+from nanny_ops.machine.key_trust import initial_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.machine.policy import Policy
 from nanny_ops.protocol.signature import Endorsement, SigningKey, encode, key_id, key_message
@@ -30,7 +30,7 @@ def told(key: Ed25519PrivateKey, by: Ed25519PrivateKey | None = None, *, retired
 def pinned(tmp_path: Path) -> PinnedKeys:
     """What root has registered."""
     made = PinnedKeys(tmp_path / "state" / "trusted_keys.json")
-    made.save(first([told(OLD)], "enrolment", NOON))
+    made.save(initial_keys([told(OLD)], "enrolment", NOON))
     return made
 
 

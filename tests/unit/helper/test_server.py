@@ -40,7 +40,7 @@ class Queue:
 
 
 def make(*connections: socket.socket, do: Any = lambda _verb: STATE, uid: int = 1000, **more: Any) -> Server:
-    given = {"idle": 0.01, "patience": 20.0, "peer_of": lambda _connection: Peer(7, uid, uid), **more}
+    given = {"idle": 0.01, "timeout": 20.0, "peer_of": lambda _connection: Peer(7, uid, uid), **more}
     return Server(Queue(*connections), do, lambda peer: peer.uid == 1000, **given)  # type: ignore[arg-type]
 
 
@@ -118,7 +118,7 @@ def test_a_byte_now_and_then_gains_no_time() -> None:
     ticks = iter(range(0, 1000, 3))
     with near:
         near.sendall(ASK)
-        server = make(patience=5.0, clock=lambda: float(next(ticks)))
+        server = make(timeout=5.0, clock=lambda: float(next(ticks)))
         with far, pytest.raises(VerbRefused, match="Request truncated"):
             server._frame(_Drop(far))  # type: ignore[arg-type]
 
@@ -183,7 +183,7 @@ def test_one_that_was_replaced_answers_what_is_there_and_ends_soon() -> None:
     near, far = socket.socketpair()
     near.sendall(ASK)
     ticks = itertools.count()
-    make(far, idle=3600.0, patience=20_000.0, clock=lambda: next(ticks) / 10, replaced=lambda: True).serve()
+    make(far, idle=3600.0, timeout=20_000.0, clock=lambda: next(ticks) / 10, replaced=lambda: True).serve()
     assert read_reply(heard(near)[HEAD.size :]) == STATE
     assert next(ticks) < 36_000
 

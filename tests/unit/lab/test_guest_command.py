@@ -10,7 +10,7 @@ from nanny_ops.lab import guest_command
 def test_a_configuration_is_sorted_and_its_description_encoded() -> None:
     settings = {"memory": 512, "arch": "amd64", "digest": "x", "description": "Primary database\nSecond: ä\n"}
     told = "arch: amd64\ndescription: Primary database%0ASecond%3A %C3%A4%0A\nmemory: 512\n"
-    assert guest_command.shown(settings) == told
+    assert guest_command.format_config(settings) == told
 
 
 def test_what_waits_stands_below_what_is() -> None:
@@ -21,7 +21,7 @@ def test_what_waits_stands_below_what_is() -> None:
         {"key": "cores", "value": 2},
     ]
     told = "cur cores: 2\ncur features: nesting=1\nnew features: nesting=1,keyctl=1\ncur net1: name=eth1\ndel net1\n"
-    assert guest_command.waiting(rows) == told
+    assert guest_command.format_pending(rows) == told
 
 
 def test_snapshots_are_a_tree() -> None:

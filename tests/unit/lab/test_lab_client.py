@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.lab.command_line import Refused
-from nanny_ops.lab.lab_client import FILE, Declined, Key, LabClient
+from nanny_ops.lab.lab_client import FILE, ApiError, Key, LabClient
 from nanny_ops.lab.pve.certificate import Authority
 
 
@@ -39,4 +39,4 @@ def test_a_lab_that_is_gone_is_told(tmp_path: Path) -> None:
     ],
 )
 def test_exit_codes_are_error_numbers_by_chance(text: str, code: int) -> None:
-    assert Declined(text, 500, {}).code == code
+    assert ApiError(text, 500, {}).code == code

@@ -11,7 +11,7 @@ from nanny_ops.lab.machine_power import MachineContainer, MachinePower
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Figures, Reading
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 
 
 class Machine:
@@ -24,9 +24,11 @@ class Machine:
     def pid(self) -> int:
         return 1
 
-    def run(self, argv: Sequence[str], **_options: Any) -> Done:
+    def run(self, argv: Sequence[str], **_options: Any) -> ProcessResult:
         self.told.append(argv)
-        return Done(argv=tuple(argv), exit_code=self.exit_code, stdout=self.said.encode(), stderr=self.said.encode())
+        return ProcessResult(
+            argv=tuple(argv), exit_code=self.exit_code, stdout=self.said.encode(), stderr=self.said.encode()
+        )
 
     def must(self, *argv: str, timeout: float = 0.0) -> str:
         self.told.append(argv)

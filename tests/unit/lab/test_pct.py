@@ -11,7 +11,7 @@ import pytest
 
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import SimulatedGuest
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 
 #: What needs the lab's process is compared in tests/integration/conformance.
 ALONE = {"exec", "push", "pull", "status", "list", "frobnicate"}
@@ -41,7 +41,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     shutil.rmtree(elsewhere)
 
 
-def pct(home: Path, *words: str, stdin: bytes | None = None) -> Done:
+def pct(home: Path, *words: str, stdin: bytes | None = None) -> ProcessResult:
     argv = [sys.executable, "-I", "-m", "nanny_ops.lab.pct", str(home), "pve1", "nanny-test", *words]
     return run(argv, timeout=30, stdin=stdin)
 

@@ -8,7 +8,7 @@ from proxmoxer import ProxmoxAPI, ResourceException
 from nanny_ops.lab.command_line import Refused
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pveum import PVEUM, schema_lookup, written
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from tests.lab_fixtures import simulated_lab
 
 __all__ = ["simulated_lab"]
@@ -27,7 +27,7 @@ TABLE = """\
 """
 
 
-def pveum(lab: Lab, *words: str) -> Done:
+def pveum(lab: Lab, *words: str) -> ProcessResult:
     return run([str(lab.nodes[0].bin_dir / "pveum"), *words], timeout=30)
 
 

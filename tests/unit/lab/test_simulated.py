@@ -11,7 +11,7 @@ import pytest
 from nanny_ops.errors import MachineError
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import Package, SimulatedGuest
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 
 
@@ -24,7 +24,7 @@ def guest() -> Iterator[SimulatedGuest]:
     shutil.rmtree(home)
 
 
-def stand_in(guest: SimulatedGuest, *words: str) -> Done:
+def stand_in(guest: SimulatedGuest, *words: str) -> ProcessResult:
     path = str(guest.directory / "bin")
     return run([f"{path}/{words[0]}", *words[1:]], timeout=20, env={"PATH": path})
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.machine.address import default_route, every, primary
+from nanny_ops.machine.address import default_route, list_all, primary
 
 NODE = {
     "lo": ["127.0.0.1", "::1"],
@@ -16,7 +16,7 @@ NODE = {
 
 def test_a_proxmox_bridge_is_the_machine_and_docker_is_not():
     assert primary(NODE) == "10.0.1.5"
-    assert every(NODE) == ["10.0.1.5", "172.18.0.1", "172.17.0.1", "2001:db8::1"]
+    assert list_all(NODE) == ["10.0.1.5", "172.18.0.1", "172.17.0.1", "2001:db8::1"]
 
 
 def test_the_default_route_decides():
@@ -33,7 +33,7 @@ def test_a_virtual_bridge_is_never_primary_even_with_the_route(name):
 
 def test_no_network_at_all():
     assert primary({"lo": ["127.0.0.1"]}) == ""
-    assert every({}) == []
+    assert list_all({}) == []
 
 
 def test_the_routes_with_the_lowest_metric():

@@ -8,8 +8,8 @@ import pytest
 
 PROGRAM = """
 import sys, threading
-from nanny_ops.machine.allocator import keep_small
-small = keep_small() if sys.argv[1] == "small" else False
+from nanny_ops.machine.allocator import limit_heap
+small = limit_heap() if sys.argv[1] == "small" else False
 def work():
     [bytes(2000) for _ in range(5000)]
 threads = [threading.Thread(target=work) for _ in range(8)]

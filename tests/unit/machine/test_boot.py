@@ -5,7 +5,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from nanny_ops.machine.boot import find_live_session, identity, mark_session, started
+from nanny_ops.machine.boot import find_live_session, get_start_ticks, identity, mark_session
 from nanny_ops.machine.run import signal_session
 
 
@@ -27,7 +27,7 @@ def test_a_container_began_when_its_first_process_did(tmp_path: Path) -> None:
 
 def test_nothing_tells(tmp_path: Path) -> None:
     assert identity(tmp_path) == ""
-    assert started(tmp_path, 7) == ""
+    assert get_start_ticks(tmp_path, 7) == ""
 
 
 def test_a_session_lives_as_long_as_one_of_its_processes(tmp_path):

@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.errors import MachineError, ProgramMissing, VerbRefused
 from nanny_ops.machine.boot_marker import HOST, LXC, QEMU, mark
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 
 STAT = "1 (init (a) b) S 0 1 1 0 -1 4194560 9 8 7 6 5 4 3 2 20 0 1 0 {start} 170 1024 18446744073709551615\n"
 
@@ -21,10 +21,10 @@ def root(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def saying(stdout: str = "", stderr: str = "", code: int = 0, **more: Any) -> Callable[..., Done]:
-    def run(argv: Sequence[str], **_how: Any) -> Done:
+def saying(stdout: str = "", stderr: str = "", code: int = 0, **more: Any) -> Callable[..., ProcessResult]:
+    def run(argv: Sequence[str], **_how: Any) -> ProcessResult:
         assert argv == ["pct", "exec", "101", "--", "cat", "/proc/1/stat"]
-        return Done(argv=tuple(argv), exit_code=code, stdout=stdout.encode(), stderr=stderr.encode(), **more)
+        return ProcessResult(argv=tuple(argv), exit_code=code, stdout=stdout.encode(), stderr=stderr.encode(), **more)
 
     return run
 
@@ -55,7 +55,7 @@ def test_of_a_container_that_does_not_run_there_is_none(root: Path, run: Any, ou
 
 
 def test_without_pct_this_is_no_node(root: Path) -> None:
-    def run(*_argv: Any, **_how: Any) -> Done:
+    def run(*_argv: Any, **_how: Any) -> ProcessResult:
         raise ProgramMissing("pct")
 
     with pytest.raises(VerbRefused, match="not a Proxmox VE node"):

@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from nanny_ops.machine.inspection import MAX_COMMANDS, run_step
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.diagnosis import DiagnosticStep, TraceRequest
 from tests.steps import CONTAINER, VM, step
 
 
-def frozen(argv: list[str], **_: object) -> Done:
-    return Done(argv=tuple(argv), exit_code=-9, stdout=b"", stderr=b"", timed_out=True)
+def frozen(argv: list[str], **_: object) -> ProcessResult:
+    return ProcessResult(argv=tuple(argv), exit_code=-9, stdout=b"", stderr=b"", timed_out=True)
 
 
 def test_every_command_has_a_result_if_the_guest_is_frozen() -> None:

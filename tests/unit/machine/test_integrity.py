@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.integrity import forged, sealed
+from nanny_ops.machine.integrity import check_job, sealed
 from nanny_ops.machine.job_store import seal
 from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.run import run
@@ -34,13 +34,13 @@ def order(*hooks: HookScript) -> ScriptJob:
 
 def test_a_hook_that_was_swapped_or_is_not_signed_is_found() -> None:
     good = order(HOOK)
-    assert forged(good, seal(good)) is None
+    assert check_job(good, seal(good)) is None
     for bad, outcome in (
         (replace(HOOK, script=b"#!/bin/sh\nrm\n"), Outcome.CHECKSUM_MISMATCH),
         (replace(HOOK, threshold=1), Outcome.SIGNATURE_INVALID),
     ):
         spoiled = order(bad)
-        problem = forged(spoiled, seal(spoiled))
+        problem = check_job(spoiled, seal(spoiled))
         assert problem is not None
         assert problem.outcome is outcome
 

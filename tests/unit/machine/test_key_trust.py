@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from nanny_ops.machine.key_trust import EndorsementCheck, first, learn
+from nanny_ops.machine.key_trust import EndorsementCheck, initial_keys, learn
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.trusted_keys import TrustedKey
 from nanny_ops.protocol.signature import Endorsement, SigningKey, encode, key_id
@@ -33,24 +33,24 @@ def drive(
 
 
 def test_a_chain_is_followed_link_by_link() -> None:
-    known = first([told("a")], "enrolment", NOON)
+    known = initial_keys([told("a")], "enrolment", NOON)
     found, asked = drive(known, [told("c", "b"), told("b", "a")])
     assert set(found) == set(NAME.values())
     assert [word.key.key_id for word in asked] == [NAME["a"], NAME["b"]]
 
 
 def test_a_word_that_does_not_hold_adds_nothing_and_ends_the_chain() -> None:
-    known = first([told("a")], "enrolment", NOON)
+    known = initial_keys([told("a")], "enrolment", NOON)
     found, asked = drive(known, [told("c", "b"), told("b", "a")], hold=False)
     assert (found, len(asked)) == ([NAME["a"]], 1)
 
 
 def test_what_nobody_vouches_for_is_not_even_asked_about() -> None:
-    known = first([told("a")], "enrolment", NOON)
+    known = initial_keys([told("a")], "enrolment", NOON)
     assert drive(known, [told("b"), told("c", "c")]) == ([NAME["a"]], [])
 
 
 def test_a_retired_key_goes_and_vouches_no_more() -> None:
-    known = first([told("a"), told("b", retired=True)], "enrolment", NOON)
+    known = initial_keys([told("a"), told("b", retired=True)], "enrolment", NOON)
     assert [key.key_id for key in known] == [NAME["a"]]
     assert drive(known, [told("a", retired=True), told("b", "a")]) == ([], [])

@@ -1,4 +1,4 @@
-"""Which carrier a machine has, and what a job's unit is asked to be."""
+"""Which launcher a machine has, and what a job's unit is asked to be."""
 
 import json
 import os

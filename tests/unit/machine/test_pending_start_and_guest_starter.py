@@ -13,7 +13,7 @@ from nanny_ops.machine import guest_starter, pending_start, target_lock
 from nanny_ops.machine.guest_starter import Starter
 from nanny_ops.machine.pending_start import PendingStart
 from nanny_ops.machine.proxmox.pvesh import Pvesh
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.pvesh import Programs
 from tests.unit.machine.proxmox.recorded import Time
@@ -31,7 +31,7 @@ class Stage:
     def run(self) -> float:
         """Return how many seconds went by."""
         self.starter.run()
-        assert pending_start.listing(self.folder) == []
+        assert pending_start.list_pending(self.folder) == []
         return self.time.now - 1000
 
 
@@ -61,7 +61,7 @@ def test_one_that_ends_late_is_started_and_one_that_never_ends_is_left(tmp_path:
     assert stage.run() < 600
     assert stage.programs.orders == ["start"]
     stage = Stage(tmp_path / "b", GuestNode())
-    assert guest_starter.ENDING <= stage.run() < guest_starter.ENDING + 120
+    assert guest_starter.SHUTDOWN_GRACE <= stage.run() < guest_starter.SHUTDOWN_GRACE + 120
     assert stage.programs.orders == []
 
 
@@ -84,17 +84,17 @@ def test_one_that_somebody_has_stopped_since_stays_stopped(tmp_path: Path, kind:
 
 
 def test_what_is_gone_or_never_starts_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pending_start, "LONGEST", 3000)
+    monkeypatch.setattr(pending_start, "RETRY_SECONDS", 3000)
     assert Stage(tmp_path / "a", GuestNode(running=False, where="pve2")).run() == 0
     stage = Stage(tmp_path / "b", GuestNode(running=False, lock="disk"))
-    assert stage.run() > pending_start.LONGEST
+    assert stage.run() > pending_start.RETRY_SECONDS
     assert stage.programs.orders == []
 
 
 def test_an_order_at_work_on_it_goes_first(tmp_path: Path) -> None:
     stage = Stage(tmp_path, GuestNode(running=False))
     with target_lock.for_job(tmp_path / "jobs", "op-2", 101):
-        stage.starter._handle(pending_start.listing(stage.folder)[0])
+        stage.starter._handle(pending_start.list_pending(stage.folder)[0])
     assert stage.programs.orders == []
 
 
@@ -111,33 +111,33 @@ def test_waiting_for_it_keeps_no_order_away(tmp_path: Path) -> None:
     for node in (GuestNode(), GuestNode(running=False, lock="backup"), GuestNode(running=False, quorate=False)):
         stage = Stage(tmp_path, node)
         node.before = order
-        stage.starter._handle(pending_start.listing(stage.folder)[0])
-        assert (refused, [one.vmid for one in pending_start.listing(stage.folder)]) == ([], [101])
+        stage.starter._handle(pending_start.list_pending(stage.folder)[0])
+        assert (refused, [one.vmid for one in pending_start.list_pending(stage.folder)]) == ([], [101])
 
 
 def test_it_is_taken_up_again_only_where_something_is_left(tmp_path: Path) -> None:
     begun: list[Path] = []
 
-    def launch(folder: Path) -> Done:
+    def launch(folder: Path) -> ProcessResult:
         begun.append(folder)
-        return Done(argv=(), exit_code=1, stdout=b"", stderr=b"No.\n")
+        return ProcessResult(argv=(), exit_code=1, stdout=b"", stderr=b"No.\n")
 
     assert (pending_start.resume(tmp_path / "starts", launch), begun) == ("", [])
     Stage(tmp_path, GuestNode())
     (tmp_path / "starts" / "102.json").write_text("{")
     assert (pending_start.resume(tmp_path / "starts", launch), begun) == ("No.", [tmp_path / "starts"])
-    assert [one.vmid for one in pending_start.listing(tmp_path / "starts")] == [101]
+    assert [one.vmid for one in pending_start.list_pending(tmp_path / "starts")] == [101]
 
-    def missing(_folder: Path) -> Done:
+    def missing(_folder: Path) -> ProcessResult:
         raise ProgramMissing("no systemd-run")
 
     assert pending_start.resume(tmp_path / "starts", missing) == "no systemd-run"
 
 
 def test_there_is_one_at_a_time(tmp_path: Path) -> None:
-    with guest_starter.alone(tmp_path) as first:
+    with guest_starter.lock_instance(tmp_path) as first:
         held = subprocess.run(["flock", "-n", str(tmp_path / "lock"), "true"], check=False)
-        with guest_starter.alone(tmp_path, lambda _seconds: None) as second:
+        with guest_starter.lock_instance(tmp_path, lambda _seconds: None) as second:
             assert (first, second, held.returncode) == (True, False, 1)
 
 
@@ -151,10 +151,10 @@ def test_its_process_begins_outside_its_caller_and_ends_by_itself(
     pvesh.chmod(0o755)
     monkeypatch.setenv("PATH", f"{pvesh.parent}:{os.environ['PATH']}")
     folder = tmp_path / "starts"
-    long_ago = time.time() - guest_starter.ENDING - 1
+    long_ago = time.time() - guest_starter.SHUTDOWN_GRACE - 1
     pending_start.add(folder, PendingStart(vmid=101, kind="lxc", order_id="r-1", since=long_ago))
     assert pending_start.resume(folder) == ""
     ends = time.monotonic() + 60
-    while pending_start.listing(folder):
+    while pending_start.list_pending(folder):
         assert time.monotonic() < ends
         time.sleep(0.05)

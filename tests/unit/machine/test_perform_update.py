@@ -63,7 +63,7 @@ def test_no_version_makes_room_while_another_is_switched_to(tmp_path: Path, vers
     order = release(tmp_path, "2.0")
     do(order, versions)
     switch = SwitchUpdate(order_id="update-1", claim="c", sha256=order.sha256)
-    with staging.alone(versions), pytest.raises(MachineError, match="being installed"):
+    with staging.lock_versions(versions), pytest.raises(MachineError, match="being installed"):
         do(switch, versions)
     assert do(LookUpdate(), versions).phase is UpdatePhase.NONE
 

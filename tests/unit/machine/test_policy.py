@@ -71,11 +71,11 @@ def test_signatures_can_be_demanded_and_from_whom(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
     file.write_text('signatures = "offline"\nthreshold = 2\n')
     policy = load(str(file))
-    assert (policy.signatures, policy.threshold, policy.demands_signatures) == (OFFLINE, 2, True)
+    assert (policy.signatures, policy.threshold, policy.requires_signatures) == (OFFLINE, 2, True)
     assert policy.refuses(mode="apply", target="host", sha256="ab") == ""
     file.write_text("threshold = 2\n")
-    assert load(str(file)).demands_signatures
-    assert not Policy().demands_signatures
+    assert load(str(file)).requires_signatures
+    assert not Policy().requires_signatures
 
 
 @pytest.mark.parametrize(
@@ -109,14 +109,14 @@ def test_times_hold_back_changes_and_no_dry_runs(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
     file.write_text('times = ["mon-fri 22:00-05:00"]\ntime_zone = "UTC"\n')
     policy = load(str(file))
-    assert policy.mistimed(NIGHT, dry_run=False) == policy.mistimed(DAY, dry_run=True) == ""
-    late = policy.mistimed(DAY, dry_run=False)
+    assert policy.refuses_time(NIGHT, dry_run=False) == policy.refuses_time(DAY, dry_run=True) == ""
+    late = policy.refuses_time(DAY, dry_run=False)
     assert "mon-fri 22:00-05:00 (UTC), next from 2026-11-20T22:00+00:00 on" in late
     file.write_text('times = ["mon-fri 22:00-05:00"]\ntime_zone = "UTC"\ndry_runs_anytime = false\n')
-    assert load(str(file)).mistimed(DAY, dry_run=True) != ""
+    assert load(str(file)).refuses_time(DAY, dry_run=True) != ""
     file.write_text("times = []\n")
-    assert "not in two weeks" in load(str(file)).mistimed(NIGHT, dry_run=False)
-    assert Policy().mistimed(DAY, dry_run=False) == ""
+    assert "not in two weeks" in load(str(file)).refuses_time(NIGHT, dry_run=False)
+    assert Policy().refuses_time(DAY, dry_run=False) == ""
 
 
 @pytest.mark.parametrize(

@@ -44,7 +44,7 @@ class Bench:
         job = PruneJob(job_id="prune-1", vmid=101, snapshots=doomed, timeout_seconds=seconds)
         if not self.directory.exists():
             job_store.write_order(self.folder / "jobs", job)
-        result = PruneRun(self.directory, job, lambda _: self.node, self.time.pace).carry_out(busy)
+        result = PruneRun(self.directory, job, lambda _: self.node, self.time.pace).execute(busy)
         return result.outcome, result.reason, {one.name: f"{one.outcome}: {one.reason}" for one in result.removals}
 
     @property

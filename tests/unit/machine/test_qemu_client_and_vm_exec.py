@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.errors import GuestAgentSilent, GuestStopped, MachineError
 from nanny_ops.machine.container_scripts import NEEDED
 from nanny_ops.machine.proxmox.guest_agent import Ended
-from nanny_ops.machine.qemu_client import BEGIN, PIECE, STOPPED_GRACE, Session
+from nanny_ops.machine.qemu_client import BEGIN, CHUNK_SIZE, STOPPED_GRACE, Session
 from nanny_ops.machine.run import run
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
@@ -26,7 +26,7 @@ class Local(VmExec):
     def run(self, argv: Sequence[str], *, seconds: float = 60.0) -> Ended:
         if (wrong := next(self.troubles, None)) is not None:
             raise wrong
-        done = run(argv, timeout=seconds, cap=4 * PIECE)
+        done = run(argv, timeout=seconds, cap=4 * CHUNK_SIZE)
         return Ended(done.exit_code, None, done.stdout, done.stderr)
 
 
@@ -78,7 +78,7 @@ def test_what_is_larger_than_a_piece_arrives_whole(tmp_path: Path) -> None:
     one.begin(["30", "sh", "-c", "seq 1 90000"])
     assert one.follow() == 0
     assert told(one)[0] == "".join(f"{number}\n" for number in range(1, 90001)).encode()
-    assert len(told(one)[0]) > PIECE
+    assert len(told(one)[0]) > CHUNK_SIZE
 
 
 def test_asking_again_after_a_lost_answer_begins_no_second_run(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.proxmox import quorum
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.reboot_job import RebootRun, shutdown_seconds
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.verbs import JobResult, RebootJob
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.proxmox import refused
@@ -46,16 +46,16 @@ class Stage:
             raise MachineError("It is down.")
         return f"life-{self.life}-{self.programs.orders.count('start')}"
 
-    def run(self, argv: list[str], **how: Any) -> Done:
+    def run(self, argv: list[str], **how: Any) -> ProcessResult:
         if argv[0] == "pvecm":
-            return Done(argv=tuple(argv), exit_code=0, stdout=self.votes.encode(), stderr=b"")
+            return ProcessResult(argv=tuple(argv), exit_code=0, stdout=self.votes.encode(), stderr=b"")
         if argv[0] != "systemctl":
             return self.programs(argv, **how)
         self.asked.append(argv)
         self.life += self.obeys
-        return Done(argv=tuple(argv), exit_code=1 if self.says else 0, stdout=b"", stderr=self.says.encode())
+        return ProcessResult(argv=tuple(argv), exit_code=1 if self.says else 0, stdout=b"", stderr=self.says.encode())
 
-    def carry_out(self, release: Callable[[], None] = lambda: None) -> JobResult:
+    def execute(self, release: Callable[[], None] = lambda: None) -> JobResult:
         """Do what a new supervisor does, with nothing but what is on the disk."""
         rebooted = RebootRun(
             self.directory,
@@ -68,7 +68,7 @@ class Stage:
             self.mark,
             self.later.append,
         )
-        return rebooted.carry_out(release)
+        return rebooted.execute(release)
 
     @property
     def directory(self) -> Path:
@@ -80,7 +80,7 @@ class Stage:
 
     @property
     def pending(self) -> list[int]:
-        return [one.vmid for one in pending_start.listing(self.jobs.with_name("starts"))]
+        return [one.vmid for one in pending_start.list_pending(self.jobs.with_name("starts"))]
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ def test_a_node_counts_the_votes_that_would_be_left(
     monkeypatch.setattr(Pvesh, "get", get)
     stage = Stage(tmp_path, job=replace(HOST, keep_quorum=True))
     stage.votes = text.format(*votes)
-    result = stage.carry_out()
+    result = stage.execute()
     assert (result.outcome, bool(stage.asked)) == (("blocked", False) if reason else ("ok", True))
     assert reason in result.reason
 
@@ -118,7 +118,7 @@ def test_a_node_counts_the_votes_that_would_be_left(
 def test_a_host_is_asked_once_and_proved_by_another_marker(tmp_path: Path) -> None:
     stage = Stage(tmp_path, job=HOST)
     for _ in range(3):  # as by the supervisor after the boot
-        result = stage.carry_out()
+        result = stage.execute()
         assert (result.outcome, result.before, result.after) == ("ok", "life-1", "life-2")
     assert stage.asked == [["systemctl", "reboot", "--message=nanny-ops: new kernel (r-1)"]]
     assert (stage.directory / "started").read_text() == boot.identity()
@@ -128,7 +128,7 @@ def test_a_host_is_asked_once_and_proved_by_another_marker(tmp_path: Path) -> No
 def test_a_host_that_only_answers_has_not_rebooted(tmp_path: Path) -> None:
     stage = Stage(tmp_path, job=HOST)
     stage.obeys = False
-    result = stage.carry_out()
+    result = stage.execute()
     assert (result.outcome, result.before, result.after) == ("not_rebooted", "life-1", "life-1")
     assert "molly-guard" in result.reason
     assert 600 <= stage.time.now - 1000 < 610
@@ -138,7 +138,7 @@ def test_what_speaks_against_it_ends_the_wait(tmp_path: Path) -> None:
     stage = Stage(tmp_path, job=HOST)
     stage.obeys, stage.says = False, "noise\nOperation inhibited by ups\n"
     for _ in range(2):
-        result = stage.carry_out()
+        result = stage.execute()
         assert result.outcome == "not_rebooted"
         assert "systemctl reboot ended with exit code 1: Operation inhibited by ups" in result.reason
     assert (stage.time.now, len(stage.asked)) == (1000, 1)
@@ -158,12 +158,12 @@ def test_a_target_without_a_marker_is_not_touched(tmp_path: Path, error: Machine
         raise error
 
     stage.mark = fail  # type: ignore[method-assign]
-    assert (stage.carry_out().outcome, stage.begun, stage.asked) == (outcome, False, [])
+    assert (stage.execute().outcome, stage.begun, stage.asked) == (outcome, False, [])
 
 
 def test_the_reason_is_one_short_line_and_the_shutdown_leaves_time_to_start(tmp_path: Path) -> None:
     stage = Stage(tmp_path, job=replace(HOST, reason="a\nb" + "x" * 900))
-    stage.carry_out()
+    stage.execute()
     assert stage.asked[0][2].startswith("--message=nanny-ops: a bxxx")
     assert len(stage.asked[0][2]) < 300
     assert [shutdown_seconds(replace(GUEST, timeout_seconds=seconds)) for seconds in (30, 300, 3600)] == [20, 240, 3540]
@@ -181,7 +181,7 @@ def test_the_reason_is_one_short_line_and_the_shutdown_leaves_time_to_start(tmp_
 )
 def test_what_would_stay_stopped_is_left_alone(tmp_path: Path, node: GuestNode, why: str) -> None:
     stage = Stage(tmp_path, node)
-    result = stage.carry_out()
+    result = stage.execute()
     assert (result.outcome, stage.begun, stage.programs.orders, stage.pending) == ("blocked", False, [], [])
     assert why in result.reason
     assert result.reason.endswith("Nothing was started.")
@@ -190,7 +190,7 @@ def test_what_would_stay_stopped_is_left_alone(tmp_path: Path, node: GuestNode, 
 def test_a_container_is_shut_down_with_the_orders_time_and_started(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     for _ in range(2):  # the second time nothing is asked any more
-        result = stage.carry_out()
+        result = stage.execute()
         assert (result.outcome, stage.pending) == ("ok", [])
         assert stage.programs.orders == ["shutdown", "start"]
     shutdown = next(argv for argv in stage.programs.ran if argv[2].endswith("/shutdown"))
@@ -199,7 +199,7 @@ def test_a_container_is_shut_down_with_the_orders_time_and_started(tmp_path: Pat
 
 def test_one_that_does_not_shut_down_is_not_killed_and_watched(tmp_path: Path) -> None:
     stage = Stage(tmp_path, GuestNode(faults={"vzshutdown": "container did not stop"}))
-    result = stage.carry_out()
+    result = stage.execute()
     assert (result.outcome, stage.programs.node.running, stage.programs.orders) == ("not_rebooted", True, ["shutdown"])
     assert "not ended by force" in result.reason
     assert (stage.pending, stage.later) == ([101], [tmp_path / "starts"])
@@ -229,7 +229,7 @@ def test_one_that_cannot_be_started_is_reported_so_unless_it_comes_up_in_time(tm
         stage.life += comes_up
 
     once_down(node, lose)
-    result = stage.carry_out(release)
+    result = stage.execute(release)
     assert result.outcome == ("ok" if comes_up else "target_stopped")
     assert (stage.pending, stage.later) == ([101], [tmp_path / "starts"])
     if not comes_up:
@@ -246,7 +246,7 @@ def test_a_trace_is_left_by_one_that_is_killed_half_way(tmp_path: Path) -> None:
 
     once_down(node, die)
     with pytest.raises(KeyboardInterrupt):
-        stage.carry_out()
+        stage.execute()
     assert (node.running, stage.pending) == (False, [101])
 
     get = node.get
@@ -258,12 +258,12 @@ def test_a_trace_is_left_by_one_that_is_killed_half_way(tmp_path: Path) -> None:
     node.get, node.before = tasks, lambda _method, _path: None  # type: ignore[method-assign]
     Starter(stage.jobs.with_name("starts"), Pvesh(stage.programs), pace=stage.time.pace).run()
     assert (node.running, stage.pending) == (True, [])
-    assert (stage.carry_out().outcome, stage.programs.orders.count("shutdown")) == ("ok", 1)
+    assert (stage.execute().outcome, stage.programs.orders.count("shutdown")) == ("ok", 1)
 
 
 def test_pmxcfs_is_asked_for_the_quorum(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorum, "of_files", lambda _root=None: True)
-    assert Stage(tmp_path, GuestNode(quorate=False)).carry_out().outcome == "ok"
+    assert Stage(tmp_path, GuestNode(quorate=False)).execute().outcome == "ok"
 
 
 def test_a_pvesh_that_fails_is_no_permission(tmp_path: Path) -> None:
@@ -273,5 +273,5 @@ def test_a_pvesh_that_fails_is_no_permission(tmp_path: Path) -> None:
         raise ProxmoxError("ipcc_send_rec failed: Connection refused")
 
     node.before = fail
-    assert "ipcc_send_rec" in Stage(tmp_path, node).carry_out().reason
+    assert "ipcc_send_rec" in Stage(tmp_path, node).execute().reason
     assert node.running

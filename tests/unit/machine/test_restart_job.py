@@ -3,16 +3,16 @@
 from pathlib import Path
 
 from nanny_ops.machine.restart_job import restart
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.verbs import RestartJob
 
 
 def test_a_second_supervisor_does_not_restart_again(tmp_path: Path) -> None:
     calls = []
 
-    def run(argv: list[str], **_: object) -> Done:
+    def run(argv: list[str], **_: object) -> ProcessResult:
         calls.append(argv)
-        return Done(argv=(), exit_code=0, stdout=b"", stderr=b"")
+        return ProcessResult(argv=(), exit_code=0, stdout=b"", stderr=b"")
 
     job = RestartJob(job_id="a", vmid=101, unit="nginx.service", timeout_seconds=9)
     assert [restart(tmp_path, job, "/bin", run).outcome for _ in range(2)] == ["ok", "unknown"]

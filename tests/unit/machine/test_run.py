@@ -187,7 +187,7 @@ def test_a_waiting_that_is_broken_off_ends_the_program(tmp_path):
             stderr=tmp_path / "err",
             cap=100,
             stopping=stopping,
-            born=born.append,
+            on_spawn=born.append,
         )
     assert session_members(born[0]) == []
 

@@ -3,13 +3,15 @@
 import pytest
 
 from nanny_ops.errors import VerbRefused
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.scope_exec import ScopeExec
 from tests.steps import VM
 
 
 def vm(code: int, stdout: bytes = b"", stderr: bytes = b"") -> ScopeExec:
-    return ScopeExec(VM, "/bin", lambda argv, **_: Done(argv=argv, exit_code=code, stdout=stdout, stderr=stderr))
+    return ScopeExec(
+        VM, "/bin", lambda argv, **_: ProcessResult(argv=argv, exit_code=code, stdout=stdout, stderr=stderr)
+    )
 
 
 def test_a_vm_that_cannot_be_entered_has_an_outcome() -> None:

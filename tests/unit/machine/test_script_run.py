@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.run import Done, signal_session
+from nanny_ops.machine.run import ProcessResult, signal_session
 from nanny_ops.machine.script_run import ScriptRun, Verdict
 from nanny_ops.machine.shebang import Interpreter
 from nanny_ops.machine.target import Call, Problem, RunState, choose
@@ -43,12 +43,12 @@ def call(folder: Path, body: str) -> Call:
 def test_the_way_in_may_die_and_the_script_goes_on(tmp_path: Path, pct: FakePct, code: int) -> None:
     """As when a patch replaces what carries it: what was said is whole, the code is the script's own."""
     leaders: list[int] = []
-    scripts = ScriptRun(tmp_path, choose(101, pct.environ), 1 << 20, needs_halt=True, born=leaders.append)
+    scripts = ScriptRun(tmp_path, choose(101, pct.environ), 1 << 20, needs_halt=True, on_spawn=leaders.append)
     killer = threading.Thread(target=_kill_once_said, args=(leaders, tmp_path / "stdout"))
     killer.start()
     count = tmp_path / "count"
     body = f"echo x >>{count}; echo before; sleep 1; echo after >&2; echo '{LIST}'; exit {code}"
-    verdict = scripts.run(call(tmp_path, body), begun=lambda: None)
+    verdict = scripts.run(call(tmp_path, body), on_start=lambda: None)
     killer.join()
     assert len(leaders) == 2
     assert count.read_text() == "x\n"
@@ -72,7 +72,7 @@ def test_what_another_process_began_is_found_again_and_else_is_gone(tmp_path: Pa
     scripts = ScriptRun(tmp_path, target, 1 << 20, needs_halt=True)
     assert scripts.resume(order) is None
     left = ScriptRun(tmp_path, Untidy(target), 1 << 20, needs_halt=True)  # type: ignore[arg-type]
-    assert left.run(order, begun=lambda: None).outcome is Outcome.OK
+    assert left.run(order, on_start=lambda: None).outcome is Outcome.OK
     (tmp_path / "stdout").unlink()
     verdict: Verdict | None = scripts.resume(order)
     assert verdict is not None
@@ -106,7 +106,7 @@ class Untidy:
 def test_a_script_whose_end_cannot_be_seen_is_not_said_to_have_ended(
     tmp_path: Path, standing: RunState, problem: Problem | None, outcome: Outcome
 ) -> None:
-    done = Done(argv=(), exit_code=-9, stdout=b"", stderr=b"", timed_out=True, seconds=60)
+    done = ProcessResult(argv=(), exit_code=-9, stdout=b"", stderr=b"", timed_out=True, seconds=60)
     target = Still(standing, problem)
     scripts = ScriptRun(
         tmp_path,
@@ -116,7 +116,7 @@ def test_a_script_whose_end_cannot_be_seen_is_not_said_to_have_ended(
         start=lambda *_, **__: done,
         sleep=lambda _: None,  # type: ignore[arg-type]
     )
-    verdict = scripts.run(call(tmp_path, ":"), begun=lambda: None)
+    verdict = scripts.run(call(tmp_path, ":"), on_start=lambda: None)
     assert verdict.outcome is outcome
     assert ("could not be ended" in verdict.reason) is (outcome is Outcome.UNKNOWN)
     assert target.tidied is (outcome is Outcome.TIMED_OUT)
@@ -148,7 +148,7 @@ class Still:
         del job_id
         return self._standing
 
-    def explain(self, done: Done) -> Problem | None:
+    def explain(self, done: ProcessResult) -> Problem | None:
         del done
         return self._problem
 

@@ -303,7 +303,7 @@ def test_a_container_that_cannot_be_halted_is_given_up(tmp_path):
         now[0] += 1
         assert now[0] < 60
     assert len(halts) == HALT_TRIES
-    assert cancel.wished
+    assert cancel.requested
 
 
 def call_of(order: ScriptJob):

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.shebang import parse
-from nanny_ops.machine.target import PCT_TIMEOUT, Call, Here, Lxc, choose, folder
+from nanny_ops.machine.target import PCT_TIMEOUT, Call, Host, Lxc, choose, folder
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.fake_pct import FakePct
 
@@ -45,13 +45,13 @@ def pretend(**more):
 
     def runner(argv, **options):
         asked.append((list(argv), options))
-        return Done(**{"argv": tuple(argv), "exit_code": 0, "stdout": b"", "stderr": b"", **more})
+        return ProcessResult(**{"argv": tuple(argv), "exit_code": 0, "stdout": b"", "stderr": b"", **more})
 
     return runner, asked
 
 
 def test_choose():
-    assert choose(None, {"PATH": "/x"}) == Here("/x")
+    assert choose(None, {"PATH": "/x"}) == Host("/x")
     chosen = choose(101, {"PATH": "/x"})
     assert isinstance(chosen, Lxc)
     assert chosen.vmid == 101
@@ -59,20 +59,20 @@ def test_choose():
 
 def test_here_runs_by_the_interpreter_so_the_file_needs_no_execute_bit(tmp_path):
     call = make_call(tmp_path, b"#!/bin/sh -e\n")
-    assert Here().stage(call) is None
-    assert Here().argv(call) == ["/bin/sh", "-e", str(call.script), "--dry-run", "--only=a b"]
+    assert Host().stage(call) is None
+    assert Host().argv(call) == ["/bin/sh", "-e", str(call.script), "--dry-run", "--only=a b"]
 
 
 @pytest.mark.parametrize("line", [b"#!/no/such\n", b"#!/usr/bin/env no-such-program\n", b"#!/bin/sh\r\n"])
 def test_here_misses_an_interpreter(tmp_path, line):
-    problem = Here("/usr/bin:/bin").stage(make_call(tmp_path, line))
+    problem = Host("/usr/bin:/bin").stage(make_call(tmp_path, line))
     assert problem is not None
     assert problem.outcome is Outcome.INTERPRETER_MISSING
     assert ("Windows" in problem.reason) == line.endswith(b"\r\n")
 
 
 def test_here_gives_a_clean_environment():
-    environment = Here("/special").environment()
+    environment = Host("/special").environment()
     assert environment["PATH"].startswith("/special:/usr/local/sbin")
     assert set(environment) == {"HOME", "LANG", "LC_ALL", "TERM", "DEBIAN_FRONTEND", "PATH"}
 
@@ -175,7 +175,7 @@ def test_a_container_without_the_tools_is_named(tmp_path):
 
 def explain(code, said=b"", **status):
     runner, asked = pretend(**status)
-    done = Done(argv=(), exit_code=code, stdout=b"", stderr=said)
+    done = ProcessResult(argv=(), exit_code=code, stdout=b"", stderr=said)
     return Lxc(101, {}, runner).explain(done), asked
 
 
@@ -246,7 +246,7 @@ def test_nothing_of_the_agents_environment_reaches_a_container(tmp_path, pct):
 
 def test_a_node_that_does_not_answer_says_nothing_about_the_container():
     runner, _ = pretend(exit_code=-9, timed_out=True)
-    killed = Done(argv=("pct",), exit_code=137, stdout=b"", stderr=b"")
+    killed = ProcessResult(argv=("pct",), exit_code=137, stdout=b"", stderr=b"")
     assert Lxc(101, {}, run=runner).explain(killed) is None
 
 

@@ -12,7 +12,7 @@ from nanny_ops.errors import VerbRefused
 from nanny_ops.machine import boot
 from nanny_ops.machine.boot import mark_session
 from nanny_ops.machine.job_store import supervised, write_order, write_result
-from nanny_ops.machine.target_busy import demand_free, recover_lost, running_jobs, without_supervisor
+from nanny_ops.machine.target_busy import recover_lost, require_free, running_jobs, without_supervisor
 from nanny_ops.machine.verbs import Job, JobResult, PruneJob, RebootJob, ScriptJob
 from nanny_ops.protocol.prune import Doomed
 
@@ -41,15 +41,15 @@ def test_only_what_runs_counts(tmp_path: Path) -> None:
         assert alone
         assert [one.job_id for one in running_jobs(jobs)] == ["old"]
         with pytest.raises(VerbRefused, match="job old of guest 101 is not over") as found:
-            demand_free(jobs, JOB)
+            require_free(jobs, JOB)
         assert found.value.details["outcome"] == "blocked"
         for free in (replace(JOB, job_id="old"), replace(JOB, vmid=102), replace(JOB, vmid=None)):
-            demand_free(jobs, free)
+            require_free(jobs, free)
         for order in (REBOOT, HOST):
             with pytest.raises(VerbRefused, match="job old"):
-                demand_free(jobs, order)
-        demand_free(jobs, replace(REBOOT, vmid=102))
-    demand_free(jobs, HOST)
+                require_free(jobs, order)
+        require_free(jobs, replace(REBOOT, vmid=102))
+    require_free(jobs, HOST)
     write_result(folder, JobResult(outcome="ok", reason=""))
     assert running_jobs(jobs) == []
 
@@ -57,7 +57,7 @@ def test_only_what_runs_counts(tmp_path: Path) -> None:
 def test_a_job_that_has_not_reached_its_script_runs_too(tmp_path: Path) -> None:
     folder = put(tmp_path / "jobs", replace(JOB, job_id="old"), "journal.ndjson")  # as during its backup
     with supervised(folder), pytest.raises(VerbRefused, match="job old"):
-        demand_free(tmp_path / "jobs", HOST)
+        require_free(tmp_path / "jobs", HOST)
 
 
 @pytest.mark.rows("F6")
@@ -65,8 +65,8 @@ def test_a_job_that_may_set_the_guest_back_keeps_its_snapshots(tmp_path: Path) -
     jobs = tmp_path / "jobs"
     put(jobs, replace(JOB, job_id="patch-1"), "started")  # its supervisor was killed; another may take it up
     with pytest.raises(VerbRefused, match="job patch-1 of guest 101"):
-        demand_free(jobs, PRUNE)
-    demand_free(jobs, replace(PRUNE, vmid=102))
+        require_free(jobs, PRUNE)
+    require_free(jobs, replace(PRUNE, vmid=102))
 
 
 def test_while_the_host_reboots_nothing_begins_on_it(tmp_path: Path) -> None:
@@ -76,17 +76,17 @@ def test_while_the_host_reboots_nothing_begins_on_it(tmp_path: Path) -> None:
     for find in (None, without_supervisor):
         for order in (JOB, replace(JOB, vmid=None), REBOOT, PRUNE):
             with pytest.raises(VerbRefused, match="reboot r-old of the host"):
-                demand_free(jobs, order, find)
-    demand_free(jobs, replace(HOST, job_id="r-old"))
+                require_free(jobs, order, find)
+    require_free(jobs, replace(HOST, job_id="r-old"))
     late = time.time() - 301
     os.utime(folder / "started", (late, late))
-    demand_free(jobs, JOB)
+    require_free(jobs, JOB)
 
 
 def test_a_reboot_that_only_has_to_be_reported_holds_nothing_back(tmp_path: Path) -> None:
     folder = put(tmp_path / "jobs", replace(HOST, job_id="r-old"), started="another boot")
     with supervised(folder):
-        demand_free(tmp_path / "jobs", JOB)
+        require_free(tmp_path / "jobs", JOB)
 
 
 def test_a_guest_that_reboots_holds_back_its_own_jobs_only(tmp_path: Path) -> None:
@@ -94,8 +94,8 @@ def test_a_guest_that_reboots_holds_back_its_own_jobs_only(tmp_path: Path) -> No
     put(jobs, replace(REBOOT, job_id="r-old"), started=boot.identity())
     for order in (JOB, HOST):
         with pytest.raises(VerbRefused, match="reboot r-old of guest 101"):
-            demand_free(jobs, order)
-    demand_free(jobs, replace(JOB, vmid=102))
+            require_free(jobs, order)
+    require_free(jobs, replace(JOB, vmid=102))
 
 
 def test_a_supervisor_looks_only_for_what_runs_without_one(tmp_path: Path) -> None:
@@ -103,11 +103,11 @@ def test_a_supervisor_looks_only_for_what_runs_without_one(tmp_path: Path) -> No
     folder = put(jobs, replace(JOB, job_id="old"), "started")
     with supervised(folder):
         assert without_supervisor(jobs) == []
-        demand_free(jobs, JOB, without_supervisor)
+        require_free(jobs, JOB, without_supervisor)
     with subprocess.Popen(["sleep", "60"], start_new_session=True) as script:
         (folder / "session").write_text(mark_session(script.pid))
         with pytest.raises(VerbRefused, match="job old"):
-            demand_free(jobs, JOB, without_supervisor)
+            require_free(jobs, JOB, without_supervisor)
         script.kill()
     assert without_supervisor(jobs) == []
 

@@ -66,9 +66,9 @@ def test_without_a_version_to_go_back_to_the_new_one_is_started(versions: Versio
 
 
 def test_releases_that_failed_are_remembered_some_of_them(versions: Versions) -> None:
-    for number in range(trial.MOST_FAILED + 3):
+    for number in range(trial.MAX_FAILED + 3):
         trial.mark_failed(versions, f"{number}")
         trial.mark_failed(versions, f"{number}")
-    assert trial.failed(versions) == [str(number) for number in range(3, trial.MOST_FAILED + 3)]
+    assert trial.failed(versions) == [str(number) for number in range(3, trial.MAX_FAILED + 3)]
     trial.clear_failed(versions, "5")
     assert "5" not in trial.failed(versions)

@@ -8,17 +8,17 @@ import pytest
 
 from nanny_ops.errors import MachineError, ProgramMissing
 from nanny_ops.machine import versions as layout
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from tests.fakes.versions import make_prefix, make_version
 
 
 def test_a_version_is_known_by_its_environment(tmp_path: Path) -> None:
     made = make_prefix(tmp_path / "prefix")
     home = str(made.home("1.0"))
-    assert layout.found(home) == made
-    assert layout.found(str(tmp_path / "prefix/current")) == made
+    assert layout.find(home) == made
+    assert layout.find(str(tmp_path / "prefix/current")) == made
     assert layout.running(home) == "1.0"
-    assert layout.found(str(tmp_path)) is None
+    assert layout.find(str(tmp_path)) is None
     with pytest.raises(MachineError):
         made.switch("2.0")
     make_version(made.prefix, "2.0")
@@ -35,12 +35,12 @@ def test_a_version_is_known_by_its_environment(tmp_path: Path) -> None:
     [("dpkg", "apt install --only-upgrade nanny-agent"), ("rpm", "dnf upgrade nanny-agent"), ("", "")],
 )
 def test_a_package_manager_that_owns_it_is_named_with_its_command(tmp_path: Path, program: str, command: str) -> None:
-    def run(argv: Sequence[str], **_given: Any) -> Done:
+    def run(argv: Sequence[str], **_given: Any) -> ProcessResult:
         if argv[0] != program:
             raise ProgramMissing
-        return Done(argv=tuple(argv), exit_code=0, stdout=b"", stderr=b"")
+        return ProcessResult(argv=tuple(argv), exit_code=0, stdout=b"", stderr=b"")
 
     made = make_prefix(tmp_path / "prefix")
-    assert layout.owner(str(made.home("1.0")), run).endswith(command)
-    assert bool(layout.owner(str(made.home("1.0")), run)) == bool(command)
-    assert program or layout.owner(str(tmp_path), run) == layout.NO_VERSIONS
+    assert layout.update_blocker(str(made.home("1.0")), run).endswith(command)
+    assert bool(layout.update_blocker(str(made.home("1.0")), run)) == bool(command)
+    assert program or layout.update_blocker(str(tmp_path), run) == layout.NO_VERSIONS

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter, ValidationError
 
-from nanny_ops.protocol.patch import LONGEST_TIMEOUT, PatchRecord, PatchRequest, ResultMetadata, script_argv
+from nanny_ops.protocol.patch import MAX_TIMEOUT, PatchRecord, PatchRequest, ResultMetadata, script_argv
 
 
 def record(**changes: Any) -> PatchRecord:
@@ -35,7 +35,7 @@ def test_a_dry_run_comes_first_and_the_orders_own_arguments_last() -> None:
     [
         {"mode": "purge"},
         {"timeout_seconds": 0},
-        {"timeout_seconds": LONGEST_TIMEOUT + 1},
+        {"timeout_seconds": MAX_TIMEOUT + 1},
         {"exclude": [""]},
         {"only": ["p"] * 1001},
         {"script_args": "x" * 4097},

@@ -15,11 +15,11 @@ from nanny_ops.control.store import assistant as store
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
-from nanny_ops.protocol.investigation import LONGEST_ISSUE, SHORTEST_ISSUE, InvestigationRequest
+from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
 from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.package_list import plain
 
-Text = Annotated[str, Field(min_length=1, max_length=LONGEST_ISSUE)]
+Text = Annotated[str, Field(min_length=1, max_length=MAX_ISSUE)]
 #: The newest investigations that are searched for one of a target.
 SEARCHED = 1000
 
@@ -55,7 +55,7 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
     arguments = {
         "agent_id": target.agent.id,
         "vmid": "" if on_node else target.vmid or "",
-        "issue": issue[:LONGEST_ISSUE].ljust(SHORTEST_ISSUE),
+        "issue": issue[:MAX_ISSUE].ljust(MIN_ISSUE),
     }
     preview = f"Investigate {target.node if on_node else target.ref} with read-only commands"
     return replace(

@@ -13,35 +13,35 @@ NOTHING = "da39a3ee5e6b4b0d3255bfef95601890afd80709"
 
 def permissions(api: Api, call: Call) -> Any:
     """Answer with what a user or token may do, by path; for others, Sys.Audit on /access is required."""
-    who = call.text("userid") or call.caller.who
-    if who.partition("!")[0] != call.caller.user:
+    userid = call.text("userid") or call.caller.who
+    if userid.partition("!")[0] != call.caller.user:
         call.caller.need("/access", "Sys.Audit")
     if path := call.text("path"):
-        return {path: _held(api, who, path)}
+        return {path: _held(api, userid, path)}
     in_pools = {f"/vms/{vmid}" for vmid in api.cluster.pool_of()}
     paths = {*WELL_KNOWN, *in_pools, *(grant.path for grant in api.access.grants)}
-    found = {path: _held(api, who, path) for path in sorted(paths)}
-    return {path: held for path, held in found.items() if held}
+    by_path = {path: _held(api, userid, path) for path in sorted(paths)}
+    return {path: held for path, held in by_path.items() if held}
 
 
-def _held(api: Api, who: str, path: str) -> dict[str, int]:
+def _held(api: Api, userid: str, path: str) -> dict[str, int]:
     """Return privilege -> whether it holds below the path, too."""
-    below = api.access.privileges(who, path, handed_on=True)
-    return {name: int(name in below) for name in sorted(api.access.privileges(who, path))}
+    below = api.access.privileges(userid, path, handed_on=True)
+    return {name: int(name in below) for name in sorted(api.access.privileges(userid, path))}
 
 
 def users(api: Api, call: Call) -> Any:
     """Answer with the users; a caller that may not see others sees only itself."""
     sees_all = call.caller.may_any("/access/groups", ("User.Modify", "Sys.Audit"))
-    found = [user for user in api.access.users.values() if sees_all or user.userid == call.caller.user]
-    return api.shuffled([{"userid": user.userid, "realm-type": user.realm} | _user(user) for user in found])
+    visible = [user for user in api.access.users.values() if sees_all or user.userid == call.caller.user]
+    return api.shuffled([{"userid": user.userid, "realm-type": user.realm} | _user(user) for user in visible])
 
 
 def user(api: Api, call: Call) -> Any:
     """Answer with one user and its tokens. Raises Refusal."""
-    found = _find(api, call)
-    tokens = {token.name: _token(token) for token in _tokens(api, found)}
-    return _user(found) | {"groups": list(found.groups)} | ({"tokens": tokens} if tokens else {})
+    account = _find(api, call)
+    tokens = {token.name: _token(token) for token in _tokens(api, account)}
+    return _user(account) | {"groups": list(account.groups)} | ({"tokens": tokens} if tokens else {})
 
 
 def _find(api: Api, call: Call) -> User:
@@ -61,8 +61,8 @@ def _tokens(api: Api, user: User) -> list[Token]:
 
 
 def _token(token: Token) -> Row:
-    found: Row = {"expire": token.expire, "privsep": int(token.privsep)}
-    return found | ({"comment": token.comment} if token.comment else {})
+    row: Row = {"expire": token.expire, "privsep": int(token.privsep)}
+    return row | ({"comment": token.comment} if token.comment else {})
 
 
 def tokens(api: Api, call: Call) -> Any:
@@ -77,10 +77,10 @@ def token(api: Api, call: Call) -> Any:
 
 def _find_token(api: Api, call: Call) -> Token:
     userid, name = call.text("userid"), call.text("tokenid")
-    found = api.access.tokens.get(f"{userid}!{name}")
-    if found is None:
+    token = api.access.tokens.get(f"{userid}!{name}")
+    if token is None:
         raise Refusal(500, f"no such token '{name}' for user '{userid}'")
-    return found
+    return token
 
 
 def groups(api: Api, _call: Call) -> Any:

@@ -49,7 +49,7 @@ def fetch(api: Api, call: Call) -> Any:
 
 
 def _fetch(worker: Worker, *, busy: bool) -> None:
-    worker.say("starting apt-get update")
+    worker.log("starting apt-get update")
     if busy:
         raise Refusal(500, "command 'apt-get update' failed: exit code 100")
     worker.spend(FETCHING)

@@ -33,26 +33,26 @@ def resources(api: Api, _call: Call) -> Any:
 
 def resource(api: Api, call: Call) -> Any:
     """Answer with one managed guest. Raises Refusal."""
-    return _resource(_found(api, call))
+    return _resource(_find(api, call))
 
 
 def change(api: Api, call: Call) -> None:
     """Change in which state a guest is wanted; the manager acts on it later. Raises Refusal."""
-    found, wanted = _found(api, call), call.text("state").replace("enabled", "started")
+    ha_resource, wanted = _find(api, call), call.text("state").replace("enabled", "started")
     api.cluster.need_quorum()
-    if found.state == "error" and wanted != "disabled":
-        raise Refusal(500, f"service '{found.sid}' in error state, must be disabled and fixed first")
-    api.cluster.ha[found.sid] = replace(found, wanted=wanted or found.wanted)
+    if ha_resource.state == "error" and wanted != "disabled":
+        raise Refusal(500, f"service '{ha_resource.sid}' in error state, must be disabled and fixed first")
+    api.cluster.ha[ha_resource.sid] = replace(ha_resource, wanted=wanted or ha_resource.wanted)
 
 
-def _found(api: Api, call: Call) -> HaResource:
+def _find(api: Api, call: Call) -> HaResource:
     wanted = call.text("sid")
-    found = next(
+    ha_resource = next(
         (resource for resource in api.cluster.ha.values() if wanted in (resource.sid, str(resource.vmid))), None
     )
-    if found is None:
+    if ha_resource is None:
         raise Refusal(500, f"no such resource '{wanted}'")
-    return found
+    return ha_resource
 
 
 def _resource(resource: HaResource) -> Row:

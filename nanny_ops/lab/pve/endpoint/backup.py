@@ -43,7 +43,7 @@ _LIMITED = (
 #: Bytes that are read in a second.
 READ = 150_000_000
 #: Minimum size of an archive in bytes.
-LEAST = 80 << 20
+MIN_ARCHIVE_SIZE = 80 << 20
 
 
 def vzdump(api: Api, call: Call) -> Any:
@@ -83,16 +83,16 @@ def _vmids(api: Api, call: Call) -> list[int]:
         members = {guest.vmid for guest in api.cluster.list_guests(node=call.node)}
     else:
         return [int(vmid) for vmid in call.text("vmid").replace(",", " ").split()]
-    here = {guest.vmid for guest in api.cluster.list_guests(node=call.node)}
-    return sorted((members & here) - excluded)
+    local_guests = {guest.vmid for guest in api.cluster.list_guests(node=call.node)}
+    return sorted((members & local_guests) - excluded)
 
 
 def _job(api: Api, call: Call, worker: Worker, vmids: list[int], storage: str) -> None:
     options = {name: call.text(name) for name in call.given if name != "vmid"}
     words = " ".join(f"--{name} {shlex.quote(value)}" for name, value in options.items())
-    worker.say(f"INFO: starting new backup job: vzdump {' '.join(map(str, vmids))} {words}")
+    worker.log(f"INFO: starting new backup job: vzdump {' '.join(map(str, vmids))} {words}")
     failed = [vmid for vmid in vmids if not _back_up_guest(api, call, worker, vmid, storage)]
-    worker.say(f"INFO: Backup job finished {'with errors' if failed else 'successfully'}")
+    worker.log(f"INFO: Backup job finished {'with errors' if failed else 'successfully'}")
     if failed:
         raise Refusal(500, "job errors")
 
@@ -129,10 +129,10 @@ class _Backup:
     command: str = "command 'tar'"
 
     def info(self, line: str) -> None:
-        self.worker.say(f"INFO: {line}")
+        self.worker.log(f"INFO: {line}")
 
-    def fail(self, vmid: int, why: str) -> bool:
-        self.worker.say(f"ERROR: Backup of VM {vmid} failed - {why}")
+    def fail(self, vmid: int, reason: str) -> bool:
+        self.worker.log(f"ERROR: Backup of VM {vmid} failed - {reason}")
         self.info(f"Failed at {_date(self.api.clock())}")
         return False
 
@@ -156,10 +156,10 @@ class _Backup:
 
     def older(self, guest: Guest) -> list[Volume]:
         """Return the guest's backups that count for the retention."""
-        lying = self.api.cluster.storages[self.storage].volumes_on(guest.node)
+        volumes = self.api.cluster.storages[self.storage].volumes_on(guest.node)
         return [
             backup
-            for backup in lying
+            for backup in volumes
             if backup.content == "backup" and backup.vmid == guest.vmid and not backup.protected
         ]
 
@@ -229,7 +229,11 @@ class _Backup:
         elif mode == "snapshot" and guest.kind == "lxc":
             self.info("create storage snapshot 'vzdump'")
         self.info(f"creating vzdump archive '{archive}'")
-        self.pack(guest, place, Volume(f"{self.storage}:backup/{stem}{end}", "backup", end[1:], LEAST, int(self.began)))
+        self.pack(
+            guest,
+            place,
+            Volume(f"{self.storage}:backup/{stem}{end}", "backup", end[1:], MIN_ARCHIVE_SIZE, int(self.began)),
+        )
         if mode == "snapshot" and guest.kind == "lxc":
             self.info("cleanup temporary 'vzdump' snapshot")
 
@@ -242,7 +246,7 @@ class _Backup:
         self.info("first sync finished - transferred 255.24M bytes in 2s")
         self.info("suspending guest")
         if not self.api.cluster.power.freeze(guest):
-            self.worker.say("WARN: nothing can be frozen where this lab runs; the guest goes on")
+            self.worker.log("WARN: nothing can be frozen where this lab runs; the guest goes on")
         try:
             self.info(f"starting final sync {source} to {directory}")
             self.worker.spend(0.5)
@@ -253,7 +257,7 @@ class _Backup:
         self.info("guest is online again after <1 seconds")
 
     def pack(self, guest: Guest, place: Storage, archive: Volume) -> None:
-        read = max(LEAST * 3, guest.disk // 8)
+        read = max(MIN_ARCHIVE_SIZE * 3, guest.disk // 8)
         self.worker.spend(read / READ)
         self.info(f"Total bytes written: {read} ({read >> 20}MiB, {READ >> 20}MiB/s)")
         self.info(f"archive file size: {archive.size >> 20}MB")
@@ -261,7 +265,7 @@ class _Backup:
         notes = notes.replace("{{vmid}}", str(guest.vmid)).replace("{{node}}", guest.node)
         if notes:
             self.info("adding notes to backup")
-        made = Volume(
+        volume = Volume(
             archive.volid,
             "backup",
             archive.form,
@@ -271,7 +275,7 @@ class _Backup:
             notes=notes,
             protected=self.call.flag("protected"),
         )
-        place.volumes.setdefault("" if place.shared else guest.node, []).append(made)
+        place.volumes.setdefault("" if place.shared else guest.node, []).append(volume)
 
 
 def _date(now: float) -> str:

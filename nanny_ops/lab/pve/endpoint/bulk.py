@@ -11,7 +11,7 @@ from nanny_ops.lab.pve.state.snapshot import check_lock
 from nanny_ops.lab.pve.state.task import Worker
 
 #: Seconds that each guest gets to shut down.
-PATIENCE = 180
+SHUTDOWN_TIMEOUT = 180
 
 
 def start_all(api: Api, call: Call) -> Any:
@@ -22,15 +22,15 @@ def start_all(api: Api, call: Call) -> Any:
 
 def _start(api: Api, call: Call, worker: Worker) -> None:
     api.cluster.need_quorum()
-    for guest in _meant(api, call):
+    for guest in _selected(api, call):
         wanted = call.flag("force") or guest.onboot
         if not wanted or guest.template or api.cluster.power.read(guest).running:
             continue
-        worker.say(f"Starting {WORD[guest.kind]} {guest.vmid}")
+        worker.log(f"Starting {WORD[guest.kind]} {guest.vmid}")
         try:
             power.start_checked(api, guest, worker)
         except Refusal as refusal:
-            worker.say(f"Starting {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
+            worker.log(f"Starting {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
 
 
 def stop_all(api: Api, call: Call) -> Any:
@@ -40,22 +40,22 @@ def stop_all(api: Api, call: Call) -> Any:
 
 
 def _stop(api: Api, call: Call, worker: Worker) -> None:
-    timeout = call.number("timeout", PATIENCE)
-    for guest in _meant(api, call):
+    timeout = call.number("timeout", SHUTDOWN_TIMEOUT)
+    for guest in _selected(api, call):
         if not api.cluster.power.read(guest).running:
             continue
-        worker.say(f"Stopping {WORD[guest.kind]} {guest.vmid} (timeout = {timeout} seconds)")
+        worker.log(f"Stopping {WORD[guest.kind]} {guest.vmid} (timeout = {timeout} seconds)")
         try:
             check_lock(guest)
             power.end(api, guest, worker, timeout, force=call.flag("force-stop", default=True))
         except Refusal as refusal:
-            worker.say(f"Stopping {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
+            worker.log(f"Stopping {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
 
 
-def _meant(api: Api, call: Call) -> list[Guest]:
+def _selected(api: Api, call: Call) -> list[Guest]:
     named = _named(call)
-    here = sorted(api.cluster.list_guests(node=call.node), key=lambda guest: guest.vmid)
-    return [guest for guest in here if not named or guest.vmid in named]
+    local_guests = sorted(api.cluster.list_guests(node=call.node), key=lambda guest: guest.vmid)
+    return [guest for guest in local_guests if not named or guest.vmid in named]
 
 
 def _named(call: Call) -> set[int]:

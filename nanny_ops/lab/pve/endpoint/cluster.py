@@ -23,7 +23,7 @@ def next_id(api: Api, call: Call) -> Any:
     taken = api.cluster.guests
     if wanted := call.number("vmid"):
         if wanted in taken:
-            raise call.wrong(vmid=f"VM {wanted} already exists")
+            raise call.parameter_error(vmid=f"VM {wanted} already exists")
         return str(wanted)
     return str(next(vmid for vmid in range(FIRST_ID, LAST_ID) if vmid not in taken))
 
@@ -102,8 +102,8 @@ def acme_plugins(_api: Api, _call: Call) -> Any:
 def matchers(_api: Api, _call: Call) -> Any:
     """Answer with the built-in rule of notifications."""
     text = "Route all notifications to mail-to-root"
-    found = {"name": "default-matcher", "mode": "all", "origin": "builtin", "comment": text}
-    return [found | {"target": ["mail-to-root"]}]
+    matcher = {"name": "default-matcher", "mode": "all", "origin": "builtin", "comment": text}
+    return [matcher | {"target": ["mail-to-root"]}]
 
 
 def targets(_api: Api, _call: Call) -> Any:

@@ -9,7 +9,7 @@ from nanny_ops.lab.pve import conf
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.schema.permission import refused
 from nanny_ops.lab.pve.state import setting, snapshot
@@ -22,7 +22,7 @@ _ABOUT = frozenset({"node", "vmid", "digest", "delete", "revert", "skiplock", "f
 
 def config(api: Api, call: Call) -> Any:
     """Answer with a guest's configuration and its digest: with pending values, or with ``current`` without them."""
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     if name := call.text("snapshot"):
         return conf.shown(guest, snapshot.existing(guest, name))
     return conf.shown(guest, guest.conf if call.flag("current") else guest.effective())
@@ -30,7 +30,7 @@ def config(api: Api, call: Call) -> Any:
 
 def pending(api: Api, call: Call) -> Any:
     """Answer with a guest's settings one by one, each with its pending value."""
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     rows = [_row(guest, key) for key in dict.fromkeys([*guest.conf, *guest.pending])]
     return api.shuffled([*rows, {"key": "digest", "value": conf.digest(guest)}])
 
@@ -61,17 +61,17 @@ def change_later(api: Api, call: Call) -> str:
 
 def _check(api: Api, call: Call) -> None:
     """Raise Refusal for errors that do not depend on the guest."""
-    fresh, doomed, undone = _fresh(call, api.rng), _listed(call, "delete"), _listed(call, "revert")
-    if not (fresh or doomed or undone):
+    fresh, deleted, undone = _fresh(call, api.rng), _listed(call, "delete"), _listed(call, "revert")
+    if not (fresh or deleted or undone):
         raise Refusal(500, "no options specified")
-    for word, names in (("delete", doomed), ("revert", undone)):
+    for word, names in (("delete", deleted), ("revert", undone)):
         for name in names:
             if name in fresh:
-                raise call.wrong(**{word: f"you can't use '-{name}' and -{word} {name}' at the same time"})
-    for name in doomed:
+                raise call.parameter_error(**{word: f"you can't use '-{name}' and -{word} {name}' at the same time"})
+    for name in deleted:
         if name in setting.REQUIRED[call.kind]:
             raise Refusal(500, f"unable to delete required option '{name}'")
-    _check_privileges(api, call, fresh, {*doomed, *undone})
+    _check_privileges(api, call, fresh, {*deleted, *undone})
 
 
 def _check_privileges(api: Api, call: Call, fresh: Conf, touched: set[str]) -> None:
@@ -96,7 +96,7 @@ def _flags(features: str) -> set[str]:
 
 def _change(api: Api, call: Call, pid: int) -> None:
     with api.lock:
-        guest, reading = found(api, call)
+        guest, reading = find_guest(api, call)
         if not call.flag("skiplock"):
             snapshot.check_lock(guest)
         if call.given.get("digest", conf.digest(guest)) != conf.digest(guest):
@@ -126,10 +126,10 @@ def _set(guest: Guest, changes: Conf, *, running: bool) -> None:
 
 def _fresh(call: Call, rng: random.Random) -> Conf:
     given: Iterable[str] = (name for name in call.given if name not in _ABOUT)
-    found = {name: setting.typed(call.kind, name, call.text(name)) for name in given}
-    for name in [name for name in found if setting.is_network(name)]:
-        found[name] = setting.with_mac(call.kind, str(found[name]), setting.fresh_mac(rng))
-    return found
+    values = {name: setting.typed(call.kind, name, call.text(name)) for name in given}
+    for name in [name for name in values if setting.is_network(name)]:
+        values[name] = setting.with_mac(call.kind, str(values[name]), setting.fresh_mac(rng))
+    return values
 
 
 def _listed(call: Call, name: str) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Any
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state import setting, snapshot
 from nanny_ops.lab.pve.state.cluster import Pool
@@ -48,16 +48,16 @@ def _create(api: Api, call: Call, guest: Guest, pool: Pool | None, worker: Worke
     guest.conf["lock"] = "create"
     api.cluster.create(guest)
     try:
-        worker.say(f"Formatting '{volume.volid}', fmt=raw size={volume.size} preallocation=off")
+        worker.log(f"Formatting '{volume.volid}', fmt=raw size={volume.size} preallocation=off")
         worker.spend(1)
         _need_volume(api, guest, template)
-        worker.say(f"extracting archive '{template}'")
+        worker.log(f"extracting archive '{template}'")
         worker.spend(3)
         api.cluster.power.create(guest)
     except BaseException:
         api.cluster.forget(guest.vmid)
         raise
-    worker.say("Detected container architecture: amd64")
+    worker.log("Detected container architecture: amd64")
     if api.cluster.release != "8.4" and not power.may_nest(guest):
         worker.warn(power.NESTING)
     _finish(api, guest, pool)
@@ -67,8 +67,8 @@ def _create(api: Api, call: Call, guest: Guest, pool: Pool | None, worker: Worke
 
 def _need_volume(api: Api, guest: Guest, volid: str) -> None:
     storage = api.cluster.storages.get(volid.partition(":")[0])
-    lying = [volume for rows in storage.volumes.values() for volume in rows] if storage else []
-    if volid not in {volume.volid for volume in lying}:
+    volumes = [volume for rows in storage.volumes.values() for volume in rows] if storage else []
+    if volid not in {volume.volid for volume in volumes}:
         raise Refusal(500, f"unable to create CT {guest.vmid} - volume '{volid}' does not exist")
 
 
@@ -82,7 +82,7 @@ def _finish(api: Api, guest: Guest, pool: Pool | None) -> None:
 
 def destroy(api: Api, call: Call) -> Any:
     """Begin a task that removes a guest; preconditions are checked first."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     word = WORD[guest.kind]
     if guest.protected:
         raise Refusal(500, f"can't remove {word} {guest.vmid} - protection mode enabled")
@@ -96,12 +96,12 @@ def destroy(api: Api, call: Call) -> Any:
 
 
 def _destroy(api: Api, call: Call, worker: Worker) -> None:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     if reading.running:
         api.cluster.power.stop(guest)
     worker.spend(1)
     if call.flag("purge"):
-        worker.say(f"purging {WORD[guest.kind]} {guest.vmid} from related configurations..")
+        worker.log(f"purging {WORD[guest.kind]} {guest.vmid} from related configurations..")
     for pool in api.cluster.pools.values():
         pool.vmids.discard(guest.vmid)
     api.cluster.destroy(guest.vmid)
@@ -109,7 +109,7 @@ def _destroy(api: Api, call: Call, worker: Worker) -> None:
 
 def clone(api: Api, call: Call) -> Any:
     """Begin a task that copies a guest under another id; preconditions are checked first."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     snapshot.check_lock(guest)
     _need_unused(api, call.number("newid"))
     old = snapshot.existing(guest, call.text("snapname")) if call.text("snapname") else guest.conf
@@ -147,7 +147,7 @@ def _clone(api: Api, guest: Guest, pool: Pool | None, worker: Worker) -> None:
     api.cluster.create(guest)
     try:
         for volume in guest.volumes:
-            worker.say(f"create full clone of mountpoint {volume.key} ({volume.volid})")
+            worker.log(f"create full clone of mountpoint {volume.key} ({volume.volid})")
             worker.spend(2)
         api.cluster.power.create(guest)
     except BaseException:
@@ -158,7 +158,7 @@ def _clone(api: Api, guest: Guest, pool: Pool | None, worker: Worker) -> None:
 
 def template(api: Api, call: Call) -> Any:
     """Turn a guest into a template: a container at once, a machine by a task."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     word = "CT" if guest.kind == "lxc" else "VM"
     snapshot.check_lock(guest)
     if guest.snapshots:

@@ -38,14 +38,14 @@ def smart(api: Api, call: Call) -> Any:
     disk = next((disk for disk in api.cluster.nodes[call.node].disks if disk.devpath == name), None)
     if disk is None:
         raise Refusal(500, f"device '{name}' is not a disk")
-    found: Row = {"health": disk.health}
+    row: Row = {"health": disk.health}
     if call.flag("healthonly"):
-        return found
-    found |= {"type": "text" if disk.kind == "nvme" else "ata"}
-    found |= {"wearout": disk.wearout} if disk.wearout >= 0 else {}
+        return row
+    row |= {"type": "text" if disk.kind == "nvme" else "ata"}
+    row |= {"wearout": disk.wearout} if disk.wearout >= 0 else {}
     if disk.kind == "nvme":
-        return found | {"text": "".join(f"{key}: {value}\n" for key, value in disk.attributes)}
-    return found | {"attributes": [_attribute(n, key, raw) for n, (key, raw) in enumerate(disk.attributes, 1)]}
+        return row | {"text": "".join(f"{key}: {value}\n" for key, value in disk.attributes)}
+    return row | {"attributes": [_attribute(n, key, raw) for n, (key, raw) in enumerate(disk.attributes, 1)]}
 
 
 def _attribute(number: int, name: str, raw: int) -> Row:

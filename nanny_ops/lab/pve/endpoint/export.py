@@ -30,10 +30,10 @@ def figures(api: Api, call: Call) -> Any:
     return {"data": rows}
 
 
-def _rows(what: str, found: Figures, now: float) -> Iterator[Row]:
-    for metric, value in found.items():
+def _rows(object_id: str, figures: Figures, now: float) -> Iterator[Row]:
+    for metric, value in figures.items():
         kind = "derive" if metric in GROWING else "gauge"
-        yield {"id": what, "metric": metric, "type": kind, "value": value, "timestamp": int(now)}
+        yield {"id": object_id, "metric": metric, "type": kind, "value": value, "timestamp": int(now)}
 
 
 def _node(node: Node, now: float) -> Figures:
@@ -62,13 +62,13 @@ def _guest(api: Api, guest: Guest) -> Figures:
     cluster = api.cluster
     reading = cluster.power.read(guest)
     row = guest_shape.guest_resource(guest, reading, cluster.release, cluster.nodes[guest.node])
-    found: Figures = {"cpu_max": row["maxcpu"], "disk_total": row["maxdisk"], "mem_total": row["maxmem"]}
-    found["uptime"] = row["uptime"]
+    figures: Figures = {"cpu_max": row["maxcpu"], "disk_total": row["maxdisk"], "mem_total": row["maxmem"]}
+    figures["uptime"] = row["uptime"]
     if not reading.running:
-        return found
-    found |= {"cpu_current": row["cpu"], "mem_used": row["mem"], "net_in": row["netin"], "net_out": row["netout"]}
-    found |= {"disk_read": row["diskread"], "disk_write": row["diskwrite"]}
-    return found | ({"disk_used": row["disk"]} if guest.kind == "lxc" else {})
+        return figures
+    figures |= {"cpu_current": row["cpu"], "mem_used": row["mem"], "net_in": row["netin"], "net_out": row["netout"]}
+    figures |= {"disk_read": row["diskread"], "disk_write": row["diskwrite"]}
+    return figures | ({"disk_used": row["disk"]} if guest.kind == "lxc" else {})
 
 
 ROUTES = (Route("GET", "/cluster/metrics/export", figures),)

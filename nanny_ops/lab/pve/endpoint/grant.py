@@ -62,28 +62,28 @@ def add_token(api: Api, call: Call) -> Any:
         raise Refusal(500, f"no such user ('{userid}')")
     whole = f"{userid}!{name}"
     if whole in api.access.tokens:
-        raise call.wrong(tokenid="Token already exists.")
-    made = Token(whole, str(uuid.uuid4()), call.flag("privsep", default=True), call.number("expire"))
-    made.comment = call.text("comment")
-    api.access.tokens[whole] = made
-    info = {"privsep": str(int(made.privsep))} | ({"comment": made.comment} if made.comment else {})
-    return {"full-tokenid": whole, "info": info, "value": made.secret}
+        raise call.parameter_error(tokenid="Token already exists.")
+    token = Token(whole, str(uuid.uuid4()), call.flag("privsep", default=True), call.number("expire"))
+    token.comment = call.text("comment")
+    api.access.tokens[whole] = token
+    info = {"privsep": str(int(token.privsep))} | ({"comment": token.comment} if token.comment else {})
+    return {"full-tokenid": whole, "info": info, "value": token.secret}
 
 
 def change_token(api: Api, call: Call) -> Any:
     """Change a token; since 9 it may get another secret, which is returned only once. Raises Refusal."""
     _need_quorum(api)
     userid, name = call.text("userid"), call.text("tokenid")
-    found = api.access.tokens.get(f"{userid}!{name}")
-    if found is None:
+    token = api.access.tokens.get(f"{userid}!{name}")
+    if token is None:
         raise Refusal(500, f"updating token info failed: no such token '{name}' for user '{userid}'")
-    found.privsep = call.flag("privsep", default=found.privsep)
-    found.expire, found.comment = call.number("expire", found.expire), call.text("comment", found.comment)
-    info: Row = {"privsep": str(int(found.privsep)), "expire": found.expire}
-    info |= {"comment": found.comment} if found.comment else {}
+    token.privsep = call.flag("privsep", default=token.privsep)
+    token.expire, token.comment = call.number("expire", token.expire), call.text("comment", token.comment)
+    info: Row = {"privsep": str(int(token.privsep)), "expire": token.expire}
+    info |= {"comment": token.comment} if token.comment else {}
     if call.flag("regenerate"):
-        found.secret = str(uuid.uuid4())
-        info |= {"full-tokenid": found.token_id, "value": found.secret}
+        token.secret = str(uuid.uuid4())
+        info |= {"full-tokenid": token.token_id, "value": token.secret}
     return info
 
 
@@ -133,14 +133,14 @@ def change_acl(api: Api, call: Call) -> None:
     _need_quorum(api)
     access, path = api.access, call.text("path")
     whom = [("user", "users"), ("group", "groups"), ("token", "tokens")]
-    names = [(kind, who) for kind, key in whom for who in call.text(key).replace(",", " ").split()]
+    names = [(kind, principal) for kind, key in whom for principal in call.text(key).replace(",", " ").split()]
     for role in call.text("roles").replace(",", " ").split():
         if role not in access.roles:
-            raise call.wrong(roles=f"role '{role}' does not exist")
-        for kind, who in names:
-            access.grants[:] = [g for g in access.grants if (g.path, g.who, g.role) != (path, who, role)]
+            raise call.parameter_error(roles=f"role '{role}' does not exist")
+        for kind, principal in names:
+            access.grants[:] = [g for g in access.grants if (g.path, g.who, g.role) != (path, principal, role)]
             if not call.flag("delete"):
-                access.grants.append(Grant(path, who, role, kind, call.flag("propagate", default=True)))
+                access.grants.append(Grant(path, principal, role, kind, call.flag("propagate", default=True)))
 
 
 _TOKEN = "/access/users/{userid}/token/{tokenid}"

@@ -41,7 +41,7 @@ def status_index(_api: Api, call: Call) -> Any:
 
 def current(api: Api, call: Call) -> Any:
     """Answer with a guest's current status."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     row = shape.guest_current(guest, reading, api.cluster.release, api.cluster.nodes[guest.node])
     resource = next(
         (resource for resource in api.cluster.ha.values() if resource.vmid == guest.vmid and resource.managed), None
@@ -51,14 +51,14 @@ def current(api: Api, call: Call) -> Any:
 
 def interfaces(api: Api, call: Call) -> Any:
     """Answer with a container's network interfaces; null when it does not run, and when there is none."""
-    here = api.cluster.list_guests(node=call.node, kind="lxc")
-    guest = next((guest for guest in here if guest.vmid == call.vmid), None)
+    local_guests = api.cluster.list_guests(node=call.node, kind="lxc")
+    guest = next((guest for guest in local_guests if guest.vmid == call.vmid), None)
     if guest is None or not api.cluster.power.read(guest).running:
         return None
     return shape.interfaces(guest)
 
 
-def can(api: Api, call: Call) -> Any:
+def has_feature(api: Api, call: Call) -> Any:
     """Answer whether a guest's disks allow snapshots, clones or copies, and for a machine also on which nodes."""
     guest = api.cluster.find(call.node, call.kind, call.vmid)
     answer: dict[str, Any] = {"hasFeature": int(snapshot.feature(guest, call.text("feature"), api.cluster.storages))}
@@ -80,7 +80,7 @@ def firewall_options(_api: Api, _call: Call) -> Any:
     return {"digest": _NO_FILE}
 
 
-def found(api: Api, call: Call) -> tuple[Guest, Reading]:
+def find_guest(api: Api, call: Call) -> tuple[Guest, Reading]:
     """Return the guest of the path and its current state. Raises Refusal."""
     guest = api.cluster.find(call.node, call.kind, call.vmid)
     return guest, api.cluster.power.read(guest)
@@ -90,7 +90,7 @@ _SHARED = (
     ("", index),
     ("/status", status_index),
     ("/status/current", current),
-    ("/feature", can),
+    ("/feature", has_feature),
     ("/firewall/options", firewall_options),
 )
 ROUTES = (

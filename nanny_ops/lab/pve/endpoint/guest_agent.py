@@ -8,9 +8,9 @@ from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
-from nanny_ops.lab.pve.shape.guest import link_local, made_mac
+from nanny_ops.lab.pve.shape.guest import generate_mac, link_local
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.guest_agent import check
 
@@ -44,7 +44,7 @@ _OSINFO = {
     "machine": "x86_64",
 }
 #: Bytes of a file that one call returns.
-MOST_READ = 16 * 1024 * 1024
+MAX_READ = 16 * 1024 * 1024
 _COUNTERS = tuple(f"{way}-{what}" for way in ("rx", "tx") for what in ("bytes", "packets", "errs", "dropped"))
 
 
@@ -54,7 +54,7 @@ def index(_api: Api, _call: Call) -> Any:
 
 
 def _machine(api: Api, call: Call) -> Guest:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     check(guest, running=reading.running, uptime=reading.uptime)
     return guest
 
@@ -79,7 +79,7 @@ def file_read(api: Api, call: Call) -> Any:
         raise _unopened(path, "r", error) from error
     # Only 9.x knows pieces and base64; to 8.x the schema refuses these parameters.
     start = call.number("offset")
-    piece = content[start : start + call.number("count", MOST_READ)]
+    piece = content[start : start + call.number("count", MAX_READ)]
     reported = piece.decode("latin-1") if call.flag("decode", default=True) else base64.b64encode(piece).decode()
     return {"content": reported, "bytes-read": len(piece)} | (
         {"truncated": 1} if len(content) > start + len(piece) else {}
@@ -152,7 +152,7 @@ def _interfaces(_api: Api, guest: Guest) -> Any:
         rows.append(_interface(f"eth{number}", mac, [*own, (link_local(mac), 64)]))
     for name, texts in guest.habits.interfaces.items():
         pairs = (text.partition("/") for text in texts)
-        rows.append(_interface(name, made_mac(name), [(address, int(length)) for address, _, length in pairs]))
+        rows.append(_interface(name, generate_mac(name), [(address, int(length)) for address, _, length in pairs]))
     return rows
 
 

@@ -26,10 +26,10 @@ LINES = 1600
 
 def _line(node: str, number: int, *, service: str = "") -> str:
     lines = [pair for pair in _MESSAGES if pair[0].startswith(service)] or [(f"{service}[1]", "started")]
-    who, text = lines[number % len(lines)]
+    source, text = lines[number % len(lines)]
     minute, second = divmod(number, 60)
     filled = text.format(unit=f"unit-{number % 40}.service", n=number % 9)
-    return f"Nov 21 {20 + minute // 60:02}:{minute % 60:02}:{second:02} {node} {who}: {filled}"
+    return f"Nov 21 {20 + minute // 60:02}:{minute % 60:02}:{second:02} {node} {source}: {filled}"
 
 
 def syslog(_api: Api, call: Call) -> Any:

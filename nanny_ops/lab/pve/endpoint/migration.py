@@ -8,7 +8,7 @@ from typing import Any
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.snapshot import check_lock
@@ -21,7 +21,7 @@ COPIED = 120_000_000
 
 def where(api: Api, call: Call) -> Any:
     """Answer with the nodes that a guest could move to."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     others = [node.name for node in api.cluster.nodes.values() if node.online and node.name != guest.node]
     running = int(reading.running)
     if guest.kind == "lxc":
@@ -35,13 +35,13 @@ def migrate(api: Api, call: Call) -> Any:
     """Begin a task that moves a guest."""
     target = call.text("target")
     if target == call.node:
-        raise call.wrong(target="target is local node.")
+        raise call.parameter_error(target="target is local node.")
     if target not in api.cluster.nodes:
         raise Refusal(500, f"no such cluster node '{target}'")
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     if reading.running and not call.flag("online") and not call.flag("restart"):
-        what = "container without --online or --restart" if guest.kind == "lxc" else "VM without --online"
-        raise Refusal(500, f"can't migrate running {what}")
+        description = "container without --online or --restart" if guest.kind == "lxc" else "VM without --online"
+        raise Refusal(500, f"can't migrate running {description}")
     sid = f"{'ct' if guest.kind == 'lxc' else 'vm'}:{guest.vmid}"
     if sid in api.cluster.ha and api.cluster.ha[sid].managed:
         return api.tasks.begin(call.node, "hamigrate", guest.vmid, call.caller.who, partial(_request, api, sid, target))
@@ -50,7 +50,7 @@ def migrate(api: Api, call: Call) -> Any:
 
 
 def _request(api: Api, sid: str, target: str, worker: Worker) -> None:
-    worker.say(f"Requesting HA migration for {sid.upper().replace(':', ' ')} to node {target}")
+    worker.log(f"Requesting HA migration for {sid.upper().replace(':', ' ')} to node {target}")
     api.cluster.ha[sid] = replace(api.cluster.ha[sid], target=target)
 
 
@@ -60,21 +60,21 @@ def _local(api: Api, guest: Guest) -> list[Volume]:
 
 
 def _migrate(api: Api, call: Call, worker: Worker) -> None:
-    began = api.clock()
+    start_time = api.clock()
 
     def say(line: str) -> None:
-        worker.say(f"{time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(api.clock()))} {line}")
+        worker.log(f"{time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(api.clock()))} {line}")
 
     try:
         _move(api, call, worker, say)
     except Refusal as refusal:
-        say(f"ERROR: migration aborted (duration {_span(api.clock() - began)}): {refusal.text}")
+        say(f"ERROR: migration aborted (duration {_span(api.clock() - start_time)}): {refusal.text}")
         raise Refusal(500, "migration aborted") from refusal
-    say(f"migration finished successfully (duration {_span(api.clock() - began)})")
+    say(f"migration finished successfully (duration {_span(api.clock() - start_time)})")
 
 
 def _move(api: Api, call: Call, worker: Worker, say: Any) -> None:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     target = api.cluster.nodes[call.text("target")]
     check_lock(guest)
     if not target.online:

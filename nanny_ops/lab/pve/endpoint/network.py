@@ -31,17 +31,17 @@ def _interfaces(node: Node) -> dict[str, Row]:
 
 def listing(api: Api, call: Call) -> Any:
     """Answer with the interfaces of a node, or those of one type."""
-    found = _interfaces(api.cluster.nodes[call.node])
+    interfaces = _interfaces(api.cluster.nodes[call.node])
     wanted = call.text("type").removeprefix("any_").removeprefix("local_")
-    return api.shuffled([row | {"iface": name} for name, row in found.items() if wanted in {"", row["type"]}])
+    return api.shuffled([row | {"iface": name} for name, row in interfaces.items() if wanted in {"", row["type"]}])
 
 
 def interface(api: Api, call: Call) -> Any:
     """Answer with one interface. Raises Refusal."""
-    found = _interfaces(api.cluster.nodes[call.node])
-    if (name := call.text("iface")) not in found:
-        raise call.wrong(iface="interface does not exist")
-    return found[name]
+    interfaces = _interfaces(api.cluster.nodes[call.node])
+    if (name := call.text("iface")) not in interfaces:
+        raise call.parameter_error(iface="interface does not exist")
+    return interfaces[name]
 
 
 def traffic(api: Api, call: Call) -> Any:

@@ -21,8 +21,8 @@ def listing(api: Api, call: Call) -> Any:
 
 def pool(api: Api, call: Call) -> Any:
     """Answer with one pool and its members. Raises Refusal."""
-    found = _find(api, call.text("poolid"))
-    return _named(found) | {"members": members(api, found, call.text("type"))}
+    entry = _find(api, call.text("poolid"))
+    return _named(entry) | {"members": members(api, entry, call.text("type"))}
 
 
 def _find(api: Api, poolid: str) -> Pool:

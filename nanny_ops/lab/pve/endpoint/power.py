@@ -9,7 +9,7 @@ from typing import Any
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.access import ROOT
 from nanny_ops.lab.pve.state.availability import HaResource
@@ -30,44 +30,44 @@ def start(api: Api, call: Call) -> Any:
     """Begin a task that starts a guest."""
     _check_skiplock(call)
     api.cluster.need_quorum()
-    if call.kind == "lxc" and _runs(api, call):
+    if call.kind == "lxc" and _is_running(api, call):
         raise Refusal(500, f"CT {call.vmid} already running")
     if resource := managed(api.cluster, call.vmid):
-        if _runs(api, call):
+        if _is_running(api, call):
             raise Refusal(500, f"VM {call.vmid} already running")
-        return _request(api, call, "start", partial(_wanted_started, api, resource))
+        return _request(api, call, "start", partial(_request_start, api, resource))
     return begin(api, call, "start", partial(_start, api, call))
 
 
 def managed(cluster: Cluster, vmid: int) -> HaResource | None:
     """Return a guest's HA resource; None if it is not managed."""
-    found = next((resource for resource in cluster.ha.values() if resource.vmid == vmid), None)
-    return found if found is not None and found.managed else None
+    ha_resource = next((resource for resource in cluster.ha.values() if resource.vmid == vmid), None)
+    return ha_resource if ha_resource is not None and ha_resource.managed else None
 
 
 def _request(api: Api, call: Call, verb: str, work: Work) -> str:
     """Begin a task that only asks the HA manager, and ends before that has done anything."""
 
     def ask(worker: Worker) -> None:
-        worker.say(f"Requesting HA {verb} for {WORD[call.kind]} {call.vmid}")
+        worker.log(f"Requesting HA {verb} for {WORD[call.kind]} {call.vmid}")
         work(worker)
 
     return api.tasks.begin(call.node, f"ha{verb}", call.vmid, call.caller.who, ask)
 
 
-def _wanted_started(api: Api, resource: HaResource, _worker: Worker) -> None:
+def _request_start(api: Api, resource: HaResource, _worker: Worker) -> None:
     if resource.state == "error":
         command = f"ha-manager set {resource.sid} --state started"
         raise Refusal(500, f"command '{command}' failed: exit code 255")
     api.cluster.ha[resource.sid] = replace(resource, wanted="started")
 
 
-def _asked_to_stop(api: Api, resource: HaResource, timeout: int, _worker: Worker) -> None:
+def _request_stop(api: Api, resource: HaResource, timeout: int, _worker: Worker) -> None:
     api.cluster.ha[resource.sid] = replace(api.cluster.ha[resource.sid], asked=timeout)
 
 
 def _start(api: Api, call: Call, worker: Worker) -> None:
-    start_checked(api, found(api, call)[0], worker, skiplock=call.flag("skiplock"))
+    start_checked(api, find_guest(api, call)[0], worker, skiplock=call.flag("skiplock"))
 
 
 def start_checked(api: Api, guest: Guest, worker: Worker, *, skiplock: bool = False) -> None:
@@ -111,14 +111,14 @@ def may_nest(guest: Guest) -> bool:
 def stop(api: Api, call: Call) -> Any:
     """Begin a task that stops a guest at once."""
     _check_skiplock(call)
-    _need_running(api, call)
+    _require_running(api, call)
     if resource := managed(api.cluster, call.vmid):
-        return _request(api, call, "stop", partial(_asked_to_stop, api, resource, 0))
+        return _request(api, call, "stop", partial(_request_stop, api, resource, 0))
     return begin(api, call, "stop", partial(_stop, api, call))
 
 
 def _stop(api: Api, call: Call, worker: Worker) -> None:
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     if not call.flag("skiplock"):
         check_lock(guest)
     worker.spend(0.5)
@@ -129,15 +129,15 @@ def _stop(api: Api, call: Call, worker: Worker) -> None:
 def shutdown(api: Api, call: Call) -> Any:
     """Begin a task that asks a guest to end."""
     _check_skiplock(call)
-    _need_running(api, call)
+    _require_running(api, call)
     if resource := managed(api.cluster, call.vmid):
         timeout = call.number("timeout", SHUTDOWN_TIMEOUT)  # the manager decides whether to use force
-        return _request(api, call, "stop", partial(_asked_to_stop, api, resource, timeout))
+        return _request(api, call, "stop", partial(_request_stop, api, resource, timeout))
     return begin(api, call, "shutdown", partial(_shutdown, api, call))
 
 
 def _shutdown(api: Api, call: Call, worker: Worker) -> None:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     if not call.flag("skiplock"):
         check_lock(guest)
     if reading.running:
@@ -173,7 +173,7 @@ def _end_late(api: Api, guest: Guest, seconds: float) -> None:
 
 def reboot(api: Api, call: Call) -> Any:
     """Begin a task that ends a guest and starts it again."""
-    if not _runs(api, call):
+    if not _is_running(api, call):
         raise Refusal(500, f"VM {call.vmid} not running")  # of a container too
     return begin(api, call, "reboot", partial(_reboot, api, call))
 
@@ -184,7 +184,7 @@ def _reboot(api: Api, call: Call, worker: Worker) -> None:
     A container is killed when its time is over; one that is locked, or without quorum, ends and then does not start. A
     machine is never killed, and it is started by a separate request after this one has ended.
     """
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     timeout = call.number("timeout", SHUTDOWN_TIMEOUT)
     if guest.kind == "qemu":
         check_lock(guest)
@@ -207,13 +207,13 @@ def _restart(api: Api, guest: Guest) -> None:
 def suspend(api: Api, call: Call) -> Any:
     """Begin a task that suspends a guest: containers cannot be, and no machine is written to disk."""
     _check_skiplock(call)
-    if not _runs(api, call):
+    if not _is_running(api, call):
         raise Refusal(500, f"{'CT' if call.kind == 'lxc' else 'VM'} {call.vmid} not running")
     return begin(api, call, "suspend", partial(_suspend, api, call))
 
 
 def _suspend(api: Api, call: Call, worker: Worker) -> None:
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     check_lock(guest)
     worker.spend(1)
     if call.flag("todisk"):
@@ -221,8 +221,8 @@ def _suspend(api: Api, call: Call, worker: Worker) -> None:
     if guest.kind == "qemu":
         guest.paused = True
         return
-    worker.say(f"lxc-checkpoint: {guest.vmid}: criu_version_ok: No such file or directory - execing criu failed")
-    worker.say(f"lxc-checkpoint: {guest.vmid}: checkpoint: Checkpointing {guest.vmid} failed")
+    worker.log(f"lxc-checkpoint: {guest.vmid}: criu_version_ok: No such file or directory - execing criu failed")
+    worker.log(f"lxc-checkpoint: {guest.vmid}: checkpoint: Checkpointing {guest.vmid} failed")
     command = f"lxc-checkpoint -n {guest.vmid} -s -D /var/lib/vz/dump"
     raise Refusal(500, f"command '{command}' failed: exit code 1")
 
@@ -238,7 +238,7 @@ def reset(api: Api, call: Call) -> Any:
 
 
 def _resume(api: Api, call: Call, verb: str, worker: Worker) -> None:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     check_lock(guest)
     if not reading.running:
         raise Refusal(500, f"{WORD[guest.kind]} {guest.vmid} not running")
@@ -251,17 +251,17 @@ def _resume(api: Api, call: Call, verb: str, worker: Worker) -> None:
 
 def _check_skiplock(call: Call) -> None:
     if call.flag("skiplock") and not call.caller.is_root:
-        raise call.wrong(skiplock="Only root may use this option.")
+        raise call.parameter_error(skiplock="Only root may use this option.")
 
 
-def _need_running(api: Api, call: Call) -> None:
-    if call.kind == "lxc" and not _runs(api, call):
+def _require_running(api: Api, call: Call) -> None:
+    if call.kind == "lxc" and not _is_running(api, call):
         raise Refusal(500, f"CT {call.vmid} not running")
 
 
-def _runs(api: Api, call: Call) -> bool:
-    here = api.cluster.list_guests(node=call.node, kind=call.kind)
-    return any(guest.vmid == call.vmid and api.cluster.power.read(guest).running for guest in here)
+def _is_running(api: Api, call: Call) -> bool:
+    local_guests = api.cluster.list_guests(node=call.node, kind=call.kind)
+    return any(guest.vmid == call.vmid and api.cluster.power.read(guest).running for guest in local_guests)
 
 
 def begin(api: Api, call: Call, verb: str, work: Work) -> str:

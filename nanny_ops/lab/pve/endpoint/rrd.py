@@ -4,14 +4,14 @@ from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.shape import rrd
 from nanny_ops.lab.pve.shape.storage import usage
 
 
 def guest_usage(api: Api, call: Call) -> Any:
     """Answer with a guest's usage in a time frame."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     times = rrd.instants(api.cluster.release, call.text("timeframe"), call.now)
     return rrd.of_guest(guest, reading, api.cluster.nodes[guest.node], times, call.now)
 
@@ -26,7 +26,7 @@ def storage_usage(api: Api, call: Call) -> Any:
     """Answer with the usage of a node's storage in a time frame. Raises Refusal."""
     node, storage = api.cluster.nodes[call.node], api.cluster.storages.get(call.text("storage"))
     if storage is None:
-        raise call.wrong(storage="No such storage.")
+        raise call.parameter_error(storage="No such storage.")
     times = rrd.instants(api.cluster.release, call.text("timeframe"), call.now)
     return rrd.of_storage(*usage(storage, node), times, node.booted)
 

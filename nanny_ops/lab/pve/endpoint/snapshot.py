@@ -7,14 +7,14 @@ from nanny_ops.lab.pve import conf
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
-from nanny_ops.lab.pve.endpoint.guest import found
+from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state import snapshot
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
 #: Seconds to wait for the lock that migrations and snapshots need.
-LOCK_PATIENCE = 10.0
+LOCK_TIMEOUT = 10.0
 #: Seconds that a container needs to start after a rollback to a time when it ran: its file system has to be sure
 #: that nobody else has it mounted.
 HELD_AFTER_ROLLBACK = 45.0
@@ -22,7 +22,7 @@ HELD_AFTER_ROLLBACK = 45.0
 
 def listing(api: Api, call: Call) -> Any:
     """Answer with a guest's snapshots."""
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     return api.shuffled(snapshot.rows(guest, conf.digest(guest), running=reading.running))
 
 
@@ -33,12 +33,12 @@ def index(_api: Api, _call: Call) -> Any:
 
 def config(api: Api, call: Call) -> Any:
     """Answer with the configuration that a snapshot holds."""
-    return snapshot.existing(found(api, call)[0], call.text("snapname"))
+    return snapshot.existing(find_guest(api, call)[0], call.text("snapname"))
 
 
 def describe(api: Api, call: Call) -> None:
     """Change a snapshot's description."""
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     with api.lock:
         snapshot.check_lock(guest)
         kept = snapshot.existing(guest, call.text("snapname"))
@@ -54,7 +54,7 @@ def create(api: Api, call: Call) -> Any:
 
 
 def _create(api: Api, call: Call, worker: Worker) -> None:
-    guest, reading = found(api, call)
+    guest, reading = find_guest(api, call)
     name = call.text("snapname")
     with api.lock:
         snapshot.check_new(guest, name, api.cluster.storages)
@@ -71,8 +71,8 @@ def _create(api: Api, call: Call, worker: Worker) -> None:
 
 def _cannot_save(guest: Guest, worker: Worker) -> None:
     text = f"VM {guest.vmid} qmp command '{{}}' failed - The command {{}} has not been found"
-    worker.say(text.format("savevm-end", "savevm-end"))
-    worker.say("snapshot create failed: starting cleanup")
+    worker.log(text.format("savevm-end", "savevm-end"))
+    worker.log("snapshot create failed: starting cleanup")
     raise Refusal(500, text.format("savevm-start", "savevm-start") + " ")
 
 
@@ -82,7 +82,7 @@ def delete(api: Api, call: Call) -> Any:
 
 
 def _delete(api: Api, call: Call, worker: Worker) -> None:
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     name = call.text("snapname")
     _await_turn(api, guest, worker, "Failed to obtain guest migration lock - replication running?")
     with api.lock:
@@ -104,7 +104,7 @@ def rollback(api: Api, call: Call) -> Any:
 
 
 def _rollback(api: Api, call: Call, worker: Worker) -> None:
-    guest = found(api, call)[0]
+    guest = find_guest(api, call)[0]
     name = call.text("snapname")
     held = f"can't lock file '/var/lock/pve-manager/pve-migrate-{guest.vmid}' - got timeout"
     _await_turn(api, guest, worker, held)
@@ -137,13 +137,13 @@ def _start_again(api: Api, call: Call, guest: Guest) -> None:
     power.begin(api, call, "start", work)
 
 
-def _await_turn(api: Api, guest: Guest, worker: Worker, complaint: str) -> None:
+def _await_turn(api: Api, guest: Guest, worker: Worker, message: str) -> None:
     if guest.busy_until <= api.clock():
         return
-    worker.say("trying to acquire lock...")
-    worker.spend(LOCK_PATIENCE)
+    worker.log("trying to acquire lock...")
+    worker.spend(LOCK_TIMEOUT)
     if guest.busy_until > api.clock():
-        raise Refusal(500, complaint)
+        raise Refusal(500, message)
 
 
 def _lock(api: Api, guest: Guest, lock: str, worker: Worker) -> None:

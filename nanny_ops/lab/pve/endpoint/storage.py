@@ -9,7 +9,7 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.shape import storage as shape
 from nanny_ops.lab.pve.state.storage import Storage
 
-SEES = ("Datastore.Audit", "Datastore.AllocateSpace")
+AUDIT_PRIVILEGES = ("Datastore.Audit", "Datastore.AllocateSpace")
 #: What a guest's configuration calls its disks, by kind of guest.
 _CONTENT = {"lxc": "rootdir", "qemu": "images"}
 
@@ -18,7 +18,7 @@ def configurations(api: Api, call: Call) -> Any:
     """Answer with the storages that the caller may see."""
     storages = api.cluster.storages.values()
     digest = shape.digest(storages)
-    seen = [storage for storage in storages if call.caller.may_any(f"/storage/{storage.name}", SEES)]
+    seen = [storage for storage in storages if call.caller.may_any(f"/storage/{storage.name}", AUDIT_PRIVILEGES)]
     wanted = call.text("type")
     return api.shuffled([shape.storage_conf(storage, digest) for storage in seen if wanted in {"", storage.kind}])
 
@@ -38,17 +38,17 @@ def listing(api: Api, call: Call) -> Any:
     for storage in api.cluster.storages.values():
         row = shape.storage_row(storage, node)
         fits = not (wanted := call.text("content")) or set(wanted.split(",")) & set(storage.content)
-        shown = call.text("storage") in {"", storage.name} and (row["enabled"] or not call.flag("enabled"))
-        if fits and shown and call.caller.may_any(f"/storage/{storage.name}", SEES):
+        visible = call.text("storage") in {"", storage.name} and (row["enabled"] or not call.flag("enabled"))
+        if fits and visible and call.caller.may_any(f"/storage/{storage.name}", AUDIT_PRIVILEGES):
             rows.append(row)
     return api.shuffled(rows)
 
 
 def _find(api: Api, call: Call) -> Storage:
-    found = api.cluster.storages.get(call.text("storage"))
-    if found is None:
-        raise call.wrong(storage="No such storage.")
-    return found
+    storage = api.cluster.storages.get(call.text("storage"))
+    if storage is None:
+        raise call.parameter_error(storage="No such storage.")
+    return storage
 
 
 def status(api: Api, call: Call) -> Any:

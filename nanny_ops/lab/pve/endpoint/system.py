@@ -42,10 +42,10 @@ def subscription(api: Api, call: Call) -> Any:
     """Answer with a node's subscription."""
     node = api.cluster.nodes[call.node]
     serverid = hashlib.md5(node.name.encode()).hexdigest().upper()
-    found: Row = {"status": node.subscription, "serverid": serverid if api.cluster.release == "8.4" else None}
+    row: Row = {"status": node.subscription, "serverid": serverid if api.cluster.release == "8.4" else None}
     if node.subscription == "notfound":
-        return found | {"message": "There is no subscription key", "url": PRICES}
-    return found | {"level": "c", "productname": "Proxmox VE Community Subscription 1 CPU", "sockets": 1, "url": PRICES}
+        return row | {"message": "There is no subscription key", "url": PRICES}
+    return row | {"level": "c", "productname": "Proxmox VE Community Subscription 1 CPU", "sockets": 1, "url": PRICES}
 
 
 def pci(_api: Api, _call: Call) -> Any:

@@ -8,7 +8,7 @@ from nanny_ops.lab.pve.call import Body, Call, Raw
 from nanny_ops.lab.pve.state.task import Task
 
 #: Seconds that an aborted task gets to end.
-ABORT_PATIENCE = 5.0
+ABORT_TIMEOUT = 5.0
 
 
 def task_list(api: Api, call: Call) -> Any:
@@ -18,10 +18,10 @@ def task_list(api: Api, call: Call) -> Any:
     tasks = [task for task in api.tasks.of(call.node) if audits or task.belongs_to(call.caller.who)]
     running = [task for task in tasks if not task.exitstatus and wanted != "archive"]
     over = [task for task in tasks if task.exitstatus and wanted != "active"]
-    found = [task.active_row() for task in _filtered(running, call)] + [task.row() for task in _filtered(over, call)]
+    rows = [task.active_row() for task in _filtered(running, call)] + [task.row() for task in _filtered(over, call)]
     start = call.number("start", 0)
-    page = found[start : start + call.number("limit", 50)]
-    return Body(page, {"total": len(found)} if found else {})
+    page = rows[start : start + call.number("limit", 50)]
+    return Body(page, {"total": len(rows)} if rows else {})
 
 
 def _filtered(tasks: list[Task], call: Call) -> list[Task]:
@@ -76,8 +76,8 @@ def task_log(api: Api, call: Call) -> Any:
     if call.flag("download"):
         text = "".join(f"{line}\n" for line in _task(api, call).log())
         task = api.tasks.find(call.node, call.text("upid"))
-        began = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(task.starttime))
-        name = f"task-{task.node}-{task.kind}-{began}.log"
+        start_time = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(task.starttime))
+        name = f"task-{task.node}-{task.kind}-{start_time}.log"
         return Raw(text.encode(), "text/plain", (("Content-Disposition", f'attachment; filename="{name}"'),))
     lines = [{"n": number, "t": text} for number, text in enumerate(_task(api, call).log(), 1)]
     start = call.number("start", 0)
@@ -88,7 +88,7 @@ def task_abort(api: Api, call: Call) -> None:
     """Abort a task and wait until it has noticed; one that is over stays as it is."""
     task = _task(api, call, "Sys.Modify")
     task.interrupted.set()
-    task.ended.wait(ABORT_PATIENCE)
+    task.ended.wait(ABORT_TIMEOUT)
 
 
 _TASK = "/nodes/{node}/tasks/{upid}"

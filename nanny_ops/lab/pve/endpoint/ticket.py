@@ -29,15 +29,15 @@ def log_in(api: Api, call: Call) -> Any:
     userid = call.text("username")
     if realm := call.text("realm"):
         userid = f"{userid}@{realm}"
-    if not api.login.password_fits(userid, call.text("password"), call.now):
+    if not api.login.check_password(userid, call.text("password"), call.now):
         raise PasswordWrong
-    found: dict[str, Any] = {
+    payload: dict[str, Any] = {
         "username": userid,
         "ticket": api.login.ticket(userid, call.now),
         "CSRFPreventionToken": api.login.csrf_token(userid, call.now),
         "cap": {part: _held(api, userid, path, wanted) for part, (path, wanted) in PARTS.items()},
     }
-    return found | ({} if api.cluster.standalone else {"clustername": api.cluster.name})
+    return payload | ({} if api.cluster.standalone else {"clustername": api.cluster.name})
 
 
 def _held(api: Api, userid: str, path: str, wanted: str) -> dict[str, int]:

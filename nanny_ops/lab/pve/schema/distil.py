@@ -36,8 +36,8 @@ def distil(trees: dict[str, list[Json]]) -> Json:
     for release, tree in trees.items():
         methods[release] = {}
         for path, method, described in _calls(tree):
-            found = _call(described, parameters, permissions)
-            methods[release][f"{method} {path}"] = found
+            entry = _call(described, parameters, permissions)
+            methods[release][f"{method} {path}"] = entry
     return {
         "parameters": [json.loads(text) for text in parameters],
         "permissions": [json.loads(text) for text in permissions],
@@ -54,8 +54,8 @@ def _calls(nodes: list[Json]) -> Iterator[tuple[str, str, Json]]:
 
 def _call(described: Json, parameters: list[str], permissions: list[str]) -> Json:
     properties = (described.get("parameters") or {}).get("properties") or {}
-    found: Json = {name: _number(parameters, _facts(properties[name])) for name in sorted(properties)}
-    call: Json = {"p": found, "r": (described.get("returns") or {}).get("type", "null")}
+    entry: Json = {name: _number(parameters, _facts(properties[name])) for name in sorted(properties)}
+    call: Json = {"p": entry, "r": (described.get("returns") or {}).get("type", "null")}
     allowed = {key: value for key, value in (described.get("permissions") or {}).items() if key != "description"}
     if allowed:
         call["a"] = _number(permissions, allowed)
@@ -69,19 +69,19 @@ def _call(described: Json, parameters: list[str], permissions: list[str]) -> Jso
 
 
 def _facts(described: Json) -> Json:
-    found = {key: described[key] for key in FACTS if key in described}
+    facts = {key: described[key] for key in FACTS if key in described}
     kind = described.get("format")
     if isinstance(kind, dict):
-        found["format"] = {name: _facts(part) for name, part in sorted(kind.items())}
+        facts["format"] = {name: _facts(part) for name, part in sorted(kind.items())}
     elif kind is not None:
-        found["format"] = kind
+        facts["format"] = kind
     if "items" in described:
-        found["items"] = _facts(described["items"])
-    return found
+        facts["items"] = _facts(described["items"])
+    return facts
 
 
-def _number(known: list[str], what: Json) -> int:
-    text = json.dumps(what, sort_keys=True)
+def _number(known: list[str], item: Json) -> int:
+    text = json.dumps(item, sort_keys=True)
     if text not in known:
         known.append(text)
     return known.index(text)

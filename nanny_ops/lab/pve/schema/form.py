@@ -47,7 +47,7 @@ MAY_BE_EMPTY = frozenset({"email-opt", "urlencoded"})
 SEPARATORS = re.compile(r"[,;\s\0]+")
 
 
-def complaint(form: str, value: str, *, privileges: Iterable[str]) -> str:
+def validate(form: str, value: str, *, privileges: Iterable[str]) -> str:
     """Return what is wrong with a value of a format, or nothing; a format without an entry takes anything.
 
     ``privileges`` are those that the release knows.

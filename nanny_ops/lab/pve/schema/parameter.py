@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from nanny_ops.lab.pve.refusal import UNKNOWN_PROPERTY, wrong_parameters
-from nanny_ops.lab.pve.schema.form import complaint
+from nanny_ops.lab.pve.refusal import UNKNOWN_PROPERTY, invalid_parameters
+from nanny_ops.lab.pve.schema.form import validate
 
 MISSING = "property is missing and it is not optional"
 TRUE = re.compile(r"1|on|yes|true", re.IGNORECASE)
@@ -37,7 +37,7 @@ def verify(specified: Mapping[str, Json], given: Mapping[str, Value], privileges
         if name in given and (needed := known.get("requires")) and needed not in given:
             errors[needed] = f"missing property - '{name}' requires this property"
     if errors:
-        raise wrong_parameters(errors)
+        raise invalid_parameters(errors)
     return accepted
 
 
@@ -69,7 +69,7 @@ def _type(known: Json, value: str) -> str:
 def _format(known: Json, value: str, privileges: Collection[str]) -> str:
     form = known.get("format")
     if isinstance(form, str):
-        text = complaint(form, value, privileges=privileges)
+        text = validate(form, value, privileges=privileges)
         return f"invalid format - {text}\n" if text else ""
     if isinstance(form, Mapping):
         problem = _property_string(form, value, privileges)
@@ -117,7 +117,7 @@ def _bounds(known: Json, value: str) -> str:
 
 def _python(pattern: str) -> str:
     """Translate a Perl pattern to Python: ``(?^:x)`` is a group, ``(?^i:x)`` one that ignores case."""
-    return re.sub(r"\(\?\^([a-z]*):", lambda found: f"(?{found[1]}:", pattern)
+    return re.sub(r"\(\?\^([a-z]*):", lambda match: f"(?{match[1]}:", pattern)
 
 
 def _normal(known: Json, value: Value) -> Value:

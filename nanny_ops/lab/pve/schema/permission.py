@@ -31,9 +31,9 @@ def check(tree: Mapping[str, Any], caller: Caller, given: Mapping[str, Any]) -> 
         raise refused(problem)
 
 
-def refused(why: str) -> Refusal:
+def refused(reason: str) -> Refusal:
     """Return Proxmox VE's 403."""
-    return Refusal(403, f"Permission check failed{f' ({why})' if why else ''}")
+    return Refusal(403, f"Permission check failed{f' ({reason})' if reason else ''}")
 
 
 def _failed(test: list[Any], caller: Caller, given: Mapping[str, Any]) -> str:

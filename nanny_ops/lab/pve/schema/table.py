@@ -50,12 +50,12 @@ class Table:
         self._root: Json = {" GET": top}
         for name, call in data["methods"][release].items():
             method, path = name.split(" ", 1)
-            found = _described(data, method, path, call)
-            self.calls[name] = found
+            described = _described(data, method, path, call)
+            self.calls[name] = described
             node = self._root
             for part in _parts(path):
                 node = node.setdefault("{}" if part.startswith("{") else part, {})
-            node[f" {method}"] = found
+            node[f" {method}"] = described
 
     def find(self, method: str, path: str) -> Found | None:
         """Return the call of a method and a path without prefix, or None when there is none."""
@@ -88,11 +88,11 @@ def _parts(path: str) -> list[str]:
 def _walk(node: Json, parts: list[str], leaf: str) -> Described | None:
     """Go down, and where a fixed part leads nowhere try the variable one."""
     if not parts:
-        found: Described | None = node.get(leaf)
-        return found
+        described: Described | None = node.get(leaf)
+        return described
     for step in (parts[0], "{}"):
-        if step in node and not step.startswith(" ") and (found := _walk(node[step], parts[1:], leaf)):
-            return found
+        if step in node and not step.startswith(" ") and (described := _walk(node[step], parts[1:], leaf)):
+            return described
     return None
 
 

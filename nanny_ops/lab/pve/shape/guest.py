@@ -64,10 +64,10 @@ def interfaces(guest: Guest) -> list[Row]:
         mac = options.get("hwaddr", "00:00:00:00:00:00").lower()
         fixed = [options[name] for name in ("ip", "ip6") if "/" in options.get(name, "")]
         rows.append(_interface(options.get("name", "eth0"), mac, [*fixed, f"{link_local(mac)}/64"]))
-    return rows + [_interface(name, made_mac(name), texts) for name, texts in guest.habits.interfaces.items()]
+    return rows + [_interface(name, generate_mac(name), texts) for name, texts in guest.habits.interfaces.items()]
 
 
-def made_mac(name: str) -> str:
+def generate_mac(name: str) -> str:
     """Return the MAC of an interface that was made inside a guest, the same for the same name."""
     return "02:42:" + ":".join(f"{octet:02x}" for octet in hashlib.sha256(name.encode()).digest()[:4])
 

@@ -14,13 +14,13 @@ def cluster_status(cluster: Cluster, answering: str) -> list[Row]:
     """Return /cluster/status as the node that answers sees it; a standalone node has no cluster row."""
     rows: list[Row] = []
     if not cluster.standalone:
-        found = {"id": "cluster", "type": "cluster", "name": cluster.name, "version": 2}
+        row = {"id": "cluster", "type": "cluster", "name": cluster.name, "version": 2}
         quorate = cluster.quorate if cluster.reported_quorate is None else cluster.reported_quorate
-        rows.append(found | {"quorate": int(quorate), "nodes": len(cluster.nodes)})
+        rows.append(row | {"quorate": int(quorate), "nodes": len(cluster.nodes)})
     for node in cluster.nodes.values():
-        found = {"id": f"node/{node.name}", "type": "node", "name": node.name, "ip": node.ip, "level": ""}
+        row = {"id": f"node/{node.name}", "type": "node", "name": node.name, "ip": node.ip, "level": ""}
         nodeid = 0 if cluster.standalone else node.nodeid
-        rows.append(found | {"nodeid": nodeid, "online": int(node.online), "local": int(node.name == answering)})
+        rows.append(row | {"nodeid": nodeid, "online": int(node.online), "local": int(node.name == answering)})
     return rows
 
 

@@ -44,7 +44,7 @@ def of_node(node: Node, release: str, times: list[int]) -> list[Row]:
 
 
 def _of_node(node: Node, release: str, time: int) -> Row:
-    found: Row = {
+    row: Row = {
         "cpu": node.load / node.cpus * _wave(time),
         "iowait": 0.001 * _wave(time),
         "loadavg": node.load * _wave(time),
@@ -59,9 +59,9 @@ def _of_node(node: Node, release: str, time: int) -> Row:
         "swapused": 0,
     }
     if release == "8.4":
-        return found
-    found |= {"memavailable": node.memory - node.memory_used, "arcsize": 0, "pressurecpusome": 2.0 * _wave(time)}
-    return found | dict.fromkeys(_NODE_PRESSURES, 0)
+        return row
+    row |= {"memavailable": node.memory - node.memory_used, "arcsize": 0, "pressurecpusome": 2.0 * _wave(time)}
+    return row | dict.fromkeys(_NODE_PRESSURES, 0)
 
 
 def of_storage(total: int, used: int, times: list[int], since: float) -> list[Row]:
@@ -74,11 +74,11 @@ def _wave(time: int) -> float:
     return 1 + 0.2 * math.sin(time / 7200 * math.tau)
 
 
-def _at(row: Row, time: int, born: float, since: float) -> Row:
-    if time < born:
+def _at(row: Row, time: int, start_time: float, since: float) -> Row:
+    if time < start_time:
         return {"time": time}
-    found = {"time": time} | {key: row[key] for key in _ALWAYS}
+    result = {"time": time} | {key: row[key] for key in _ALWAYS}
     if time < since:
-        return found | {"disk": 0}
+        return result | {"disk": 0}
     wave = _wave(time)
-    return found | {key: row[key] * wave for key in _RUNNING} | {"netin": 37 * wave, "netout": 12 * wave}
+    return result | {key: row[key] * wave for key in _RUNNING} | {"netin": 37 * wave, "netout": 12 * wave}

@@ -89,19 +89,19 @@ class Access:
         """Return all roles with their privileges."""
         return self.special | self.custom
 
-    def privileges(self, who: str, path: str, *, handed_on: bool = False) -> frozenset[str]:
+    def privileges(self, auth_id: str, path: str, *, handed_on: bool = False) -> frozenset[str]:
         """Return what a user or token holds at a path: the nearest level with a grant counts, as in Proxmox VE.
 
         With ``handed_on`` only what it then holds below the path, too.
         """
-        userid, _, name = who.partition("!")
+        userid, _, name = auth_id.partition("!")
         if not name:
             return self._of_user(userid, path, handed_on=handed_on)
-        token = self.tokens.get(who)
+        token = self.tokens.get(auth_id)
         if token is None:
             return frozenset()
         whole = self._of_user(userid, path, handed_on=handed_on)
-        return whole if not token.privsep else whole & self._granted((("token", who),), path, handed_on=handed_on)
+        return whole if not token.privsep else whole & self._granted((("token", auth_id),), path, handed_on=handed_on)
 
     def _of_user(self, userid: str, path: str, *, handed_on: bool) -> frozenset[str]:
         if userid == ROOT:
@@ -115,11 +115,11 @@ class Access:
     def _granted(self, names: tuple[tuple[str, str], ...], path: str, *, handed_on: bool) -> frozenset[str]:
         level = path
         while True:
-            here = [g for g in self.grants if g.path == level and (g.kind, g.who) in names]
-            here = [g for g in here if g.propagate or level == path]
-            if here:
+            grants = [g for g in self.grants if g.path == level and (g.kind, g.who) in names]
+            grants = [g for g in grants if g.propagate or level == path]
+            if grants:
                 roles = self.roles
-                counted = [g for g in here if g.propagate or not handed_on]
+                counted = [g for g in grants if g.propagate or not handed_on]
                 return frozenset[str]().union(*(roles.get(g.role, frozenset()) for g in counted))
             if level in {"/", ""}:
                 return frozenset()

@@ -15,7 +15,7 @@ from nanny_ops.lab.pve.state.guest import Guest
 #: Maximum bytes of a program's output; one that prints more hangs forever.
 OUTPUT_CAP = 16 << 20
 #: Maximum number of unread results that are kept.
-KEPT = 100
+MAX_RESULTS = 100
 
 
 @dataclass(frozen=True)
@@ -105,7 +105,7 @@ class Programs:
         with self._lock:
             pid = next(self._pids)
             self._ends[guest.vmid, pid] = None
-            while len(self._ends) > KEPT:
+            while len(self._ends) > MAX_RESULTS:
                 del self._ends[next(iter(self._ends))]
 
         def work() -> None:
@@ -133,8 +133,8 @@ class Programs:
 
 def _to_status(end: Ended) -> dict[str, Any]:
     code = end.code or 0
-    found: dict[str, Any] = {"exited": 1} | ({"signal": -code} if code < 0 else {"exitcode": code})
+    payload: dict[str, Any] = {"exited": 1} | ({"signal": -code} if code < 0 else {"exitcode": code})
     for name, data in (("out", end.out), ("err", end.err)):
         # Each byte becomes the character of the same number; nothing is decoded.
-        found |= {f"{name}-data": data.decode("latin-1"), f"{name}-truncated": 0} if data else {}
-    return found
+        payload |= {f"{name}-data": data.decode("latin-1"), f"{name}-truncated": 0} if data else {}
+    return payload

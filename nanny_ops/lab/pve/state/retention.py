@@ -45,15 +45,15 @@ def outdated(keep: Keep, backups: Sequence[Volume]) -> list[Volume]:
 def _mark(ours: Sequence[Volume], marks: dict[str, bool], count: int, period: Callable[[int], object]) -> None:
     """Mark the newest backup of each of the last ``count`` periods to be kept, the others of these to be removed."""
     covered = {period(backup.created) for backup in ours if marks.get(backup.volid)}
-    found: set[object] = set()
+    periods: set[object] = set()
     for backup in ours:
         at = period(backup.created)
         if backup.volid in marks or at in covered:
             continue
-        if at in found:
+        if at in periods:
             marks[backup.volid] = False
-        elif len(found) < count:
-            found.add(at)
+        elif len(periods) < count:
+            periods.add(at)
             marks[backup.volid] = True
         else:
             return

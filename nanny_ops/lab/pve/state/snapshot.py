@@ -62,9 +62,11 @@ def existing(guest: Guest, name: str) -> Conf:
 
 def check_newest(guest: Guest, name: str, storages: Mapping[str, Storage]) -> None:
     """Raise Refusal where a disk is on a storage that goes back to the newest snapshot only, and this is not it."""
-    made = existing(guest, name)["snaptime"]
+    snaptime = existing(guest, name)["snaptime"]
     order = list(guest.snapshots)
-    newer = [snapshot for snapshot in order[order.index(name) + 1 :] if guest.snapshots[snapshot]["snaptime"] >= made]
+    newer = [
+        snapshot for snapshot in order[order.index(name) + 1 :] if guest.snapshots[snapshot]["snaptime"] >= snaptime
+    ]
     for volume in volumes_of(guest.snapshots[name]) if newer else ():
         storage = storages.get(volume.storage)
         if storage is not None and storage.kind in NEWEST_ONLY:
@@ -103,10 +105,10 @@ def roll_back(guest: Guest, name: str) -> None:
 
 def rows(guest: Guest, digest: str, *, running: bool) -> list[dict[str, Any]]:
     """Return the snapshots as the API lists them; the pseudo-snapshot ``current`` is in every list."""
-    found = [_row(guest, name, conf) for name, conf in guest.snapshots.items()]
+    rows = [_row(guest, name, conf) for name, conf in guest.snapshots.items()]
     current: dict[str, Any] = {"name": "current", "description": "You are here!"}
     current |= {"digest": digest, "running": int(running)}
-    return [*found, current | ({"parent": guest.conf["parent"]} if "parent" in guest.conf else {})]
+    return [*rows, current | ({"parent": guest.conf["parent"]} if "parent" in guest.conf else {})]
 
 
 def _row(guest: Guest, name: str, conf: Conf) -> dict[str, Any]:

@@ -52,7 +52,7 @@ def _data() -> dict[str, Any]:
 def packages(release: str) -> list[Package]:
     """Return the packages that a node of a release reports versions of."""
     rows = _data()[release]["packages"]
-    return [Package(name, arch, section, version, bool(there)) for name, arch, section, version, there in rows]
+    return [Package(name, arch, section, version, bool(installed)) for name, arch, section, version, installed in rows]
 
 
 def updates(release: str) -> tuple[Update, ...]:

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.pve.refusal import Refusal, wrong_parameters
+from nanny_ops.lab.pve.refusal import Refusal, invalid_parameters
 
 #: Tasks that are remembered; older ones are forgotten.
-KEPT = 1000
+MAX_TASKS = 1000
 #: Tasks of one node that /cluster/tasks lists.
-KEPT_BY_CLUSTER = 25
+MAX_CLUSTER_TASKS = 25
 #: Maximum lines of one log; more is a bug in the lab.
 LINES = 2000
 #: Threads that run tasks; one more waits until another ends.
@@ -47,7 +47,7 @@ class Pace(Protocol):
 
 
 @dataclass(frozen=True)
-class Lifelike:
+class RealisticPace:
     """Work takes ``factor`` times as long as on a real node."""
 
     factor: float = 1.0
@@ -58,7 +58,7 @@ class Lifelike:
 
 
 @dataclass(frozen=True)
-class Hurried:
+class FastPace:
     """Work takes no time, except work that the clock alone times; that takes its full time on the test's clock."""
 
     factor: float = 1.0
@@ -103,10 +103,10 @@ class Task:
 
     def status(self) -> dict[str, Any]:
         """Return what ``tasks/UPID/status`` answers."""
-        found = self._named() | self._owned() | {"pid": self.pid, "pstart": self.pstart}
+        payload = self._named() | self._owned() | {"pid": self.pid, "pstart": self.pstart}
         if not self.exitstatus:
-            return found | {"status": "running"}
-        return found | {"status": "stopped", "exitstatus": self.exitstatus}
+            return payload | {"status": "running"}
+        return payload | {"status": "stopped", "exitstatus": self.exitstatus}
 
     def row(self) -> dict[str, Any]:
         """Return its line in a node's list of ended tasks, where ``status`` holds the exit status."""
@@ -155,7 +155,7 @@ class Worker:
     task: Task
     pace: Pace
 
-    def say(self, line: str) -> None:
+    def log(self, line: str) -> None:
         """Add a line to the log."""
         if len(self.task.lines) < LINES:
             self.task.lines.append(line)
@@ -163,7 +163,7 @@ class Worker:
     def warn(self, line: str) -> None:
         """Add a warning; a task with warnings ends as ``WARNINGS: N`` where it would have ended as ``OK``."""
         self.task.warnings += 1
-        self.say(f"WARN: {line}")
+        self.log(f"WARN: {line}")
 
     def spend(self, seconds: float) -> None:
         """Let simulated work take time. Raises Interrupted when somebody aborts the task."""
@@ -184,7 +184,7 @@ class Tasks:
     """
 
     clock: Clock
-    pace: Pace = field(default_factory=Lifelike)
+    pace: Pace = field(default_factory=RealisticPace)
     conduct: Callable[[Callable[[], None]], object] | None = None
     _all: dict[str, Task] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -194,7 +194,7 @@ class Tasks:
     def begin(self, node: str, kind: str, vmid: int | str, owner: str, work: Work) -> str:
         """Start the work in the background and return the task's UPID; ``owner`` as in :class:`Task`."""
         task = self._new(node, kind, str(vmid), owner)
-        self.spawn(lambda: self._conduct(task, work))
+        self.spawn(lambda: self._run(task, work))
         return task.upid
 
     def add(self, task: Task) -> None:
@@ -206,23 +206,23 @@ class Tasks:
     def find(self, node: str, upid: str) -> Task:
         """Return a node's task. Raises Refusal 400."""
         if not _UPID.fullmatch(upid):
-            raise wrong_parameters({"upid": "unable to parse worker upid"})
+            raise invalid_parameters({"upid": "unable to parse worker upid"})
         with self._lock:
             task = self._all.get(upid)
         if task is None or task.node != node:
-            raise wrong_parameters({"upid": "no such task"})
+            raise invalid_parameters({"upid": "no such task"})
         return task
 
     def of(self, node: str) -> list[Task]:
         """Return a node's tasks, newest first."""
         with self._lock:
-            found = [task for task in reversed(self._all.values()) if task.node == node]
-        return sorted(found, key=lambda task: -task.starttime)
+            tasks = [task for task in reversed(self._all.values()) if task.node == node]
+        return sorted(tasks, key=lambda task: -task.starttime)
 
     def of_cluster(self, nodes: list[str]) -> list[Task]:
         """Return the last tasks of each node, newest first."""
-        found = [task for node in nodes for task in self.of(node)[:KEPT_BY_CLUSTER]]
-        return sorted(found, key=lambda task: -task.starttime)
+        tasks = [task for node in nodes for task in self.of(node)[:MAX_CLUSTER_TASKS]]
+        return sorted(tasks, key=lambda task: -task.starttime)
 
     def daemon_pid(self, node: str) -> int:
         """Return the number of the process that answers a node's calls without a task."""
@@ -256,10 +256,10 @@ class Tasks:
 
     def _remember(self, task: Task) -> None:
         self._all[task.upid] = task
-        while len(self._all) > KEPT:
+        while len(self._all) > MAX_TASKS:
             del self._all[next(iter(self._all))]
 
-    def _conduct(self, task: Task, work: Work) -> None:
+    def _run(self, task: Task, work: Work) -> None:
         worker = Worker(task, self.pace)
         outcome = "unexpected status"
         try:

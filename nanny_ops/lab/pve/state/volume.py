@@ -33,13 +33,13 @@ class Volume:
 
 def volumes_of(conf: Mapping[str, Any]) -> list[Volume]:
     """Return the disks of a configuration, the first one first; drives without a disk are none."""
-    found = []
+    volumes = []
     for key in sorted(conf, key=_rank):
         if _DISK.fullmatch(key):
             volid, options = split(str(conf[key]))
             if options.get("media") != "cdrom" and volid != "none":
-                found.append(Volume(key, volid, size_of(options.get("size", "0"))))
-    return found
+                volumes.append(Volume(key, volid, size_of(options.get("size", "0"))))
+    return volumes
 
 
 def split(text: str) -> tuple[str, dict[str, str]]:
@@ -51,8 +51,8 @@ def split(text: str) -> tuple[str, dict[str, str]]:
 
 def size_of(text: str) -> int:
     """Return bytes for a size such as ``2G`` or ``0T``; 0 for what is none."""
-    found = _SIZE.fullmatch(text)
-    return int(float(found[1]) * _UNIT[found[2]]) if found else 0
+    match = _SIZE.fullmatch(text)
+    return int(float(match[1]) * _UNIT[match[2]]) if match else 0
 
 
 def _rank(key: str) -> tuple[int, str]:

@@ -7,7 +7,7 @@ import time
 from urllib.parse import quote
 
 from nanny_ops.lab.pve.server import Request
-from nanny_ops.lab.pve.state.task import Hurried, Lifelike, Task
+from nanny_ops.lab.pve.state.task import FastPace, RealisticPace, Task
 from tests.integration.conformance.rig import NOW, SECRET, Rig
 from tests.integration.conformance.scenes import Asked, Scenes
 
@@ -82,7 +82,7 @@ def a_backup_has_ended(rig: Rig, asked: Asked) -> None:
 
 
 def _running_backup(rig: Rig, asked: Asked) -> Task:
-    rig.api.tasks.pace = Lifelike()
+    rig.api.tasks.pace = RealisticPace()
     rig.api.tasks.conduct = lambda work: threading.Thread(target=work, daemon=True).start()
     task = _backup(rig, asked)
     deadline = time.monotonic() + 10
@@ -105,4 +105,4 @@ def a_backup_was_aborted(rig: Rig, asked: Asked) -> None:
     task = _running_backup(rig, asked)
     task.interrupted.set()
     assert task.ended.wait(10)
-    rig.api.tasks.pace = Hurried()
+    rig.api.tasks.pace = FastPace()

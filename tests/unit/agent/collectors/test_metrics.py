@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import nanny_ops
-from nanny_ops.agent.collectors.metrics import POLICY_EVERY, Metrics
+from nanny_ops.agent.collectors.metrics import POLICY_INTERVAL, Metrics
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.policy import Policy
@@ -43,12 +43,12 @@ def test_the_policy_is_told_with_the_first_reading_and_every_tenth(tmp_path: Pat
         context = make_context(FakeControlPlane(), FakeMachineClient(tmp_path), policy=rules, policy_file="/p.toml")
         collector = Metrics(context)
         try:
-            return [one for _ in range(POLICY_EVERY + 1) for one in await collector.collect()]
+            return [one for _ in range(POLICY_INTERVAL + 1) for one in await collector.collect()]
         finally:
             await context.client.close()
 
     told = [json.loads(one.body)["policy"] for one in asyncio.run(go())]
-    assert [policy is not None for policy in told] == [True, *[False] * (POLICY_EVERY - 1), True]
+    assert [policy is not None for policy in told] == [True, *[False] * (POLICY_INTERVAL - 1), True]
     assert (told[0]["file"], told[0]["modes"], told[0]["targets"]) == ("/p.toml", ["dry-run"], None)
 
 

@@ -11,7 +11,7 @@ import httpx
 import msgspec
 import pytest
 
-from nanny_ops.agent.collectors.proxmox import KEPT, LEGACY_CYCLES, PART, Proxmox, parts
+from nanny_ops.agent.collectors.proxmox import LEGACY_CYCLES, MAX_SPOOLED_CYCLES, PART, Proxmox, split_report
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.verbs import ProxmoxAccess, ProxmoxReading, ReadProxmox
@@ -131,7 +131,7 @@ def test_while_the_control_plane_is_away_usage_is_kept_and_the_rest_told_anew(tm
     assert set(json.loads(first[0].body)) == {"at", "node", "usage", "node_usage"}
     assert third == []
     assert [one.acknowledged for one in machine.orders] == [0, 0, 0]
-    assert KEPT * 300 >= 86_400
+    assert MAX_SPOOLED_CYCLES * 300 >= 86_400
 
 
 @pytest.mark.parametrize("status", [404, 405])
@@ -161,7 +161,7 @@ def test_a_refused_report_is_not_repeated_for_ever(tmp_path: Path, caplog: pytes
 
 def test_a_large_reading_is_split_into_reports_that_stand_by_themselves() -> None:
     guests = [{"vmid": vmid, "rootfs": "x" * 1000} for vmid in range(1, 1200)]
-    found = list(parts({**VALUES, "lxc": guests}, "now"))
+    found = list(split_report({**VALUES, "lxc": guests}, "now"))
     assert len(found) == 3
     assert all(len(msgspec.json.encode(one)) < PART + 10_000 for one in found)
     assert [set(one) >= {"at", "node"} for one in found] == [True] * 3
@@ -225,6 +225,6 @@ def test_what_could_not_be_read_is_noted_for_status(tmp_path: Path) -> None:
 
 def test_a_report_has_no_more_bodies_than_are_taken() -> None:
     guests = [{"vmid": vmid} for vmid in range(100, 1101)]
-    found = list(parts({**VALUES, "lxc": guests}, "now"))
+    found = list(split_report({**VALUES, "lxc": guests}, "now"))
     counts = [len(part.get("lxc", ())) for part in found]
     assert (max(counts), sum(counts)) == (BODIES, 1001)

@@ -12,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.agent.operations.patch import SHORT, Patch
+from nanny_ops.agent.operations.patch import TRUNCATED_BYTES, Patch
 from nanny_ops.agent.order import Finding, Order, Refused, State
 from nanny_ops.errors import DiskFull, MachineError, Rejected, Unreachable, VerbRefused
 from nanny_ops.machine.policy import Policy
@@ -63,7 +63,7 @@ class Bench:
         self.late = False
 
     def run(self, state: State = State.ACKED, **values: Any) -> Finding:
-        return self.do(lambda patch, order: patch.carry_out(order, self.session), state, **values)
+        return self.do(lambda patch, order: patch.execute(order, self.session), state, **values)
 
     def do(self, work: Any, state: State = State.ACKED, **values: Any) -> Any:
         async def go() -> Any:
@@ -306,19 +306,19 @@ def test_a_refusal_is_delivered_with_empty_outputs(bench: Bench) -> None:
 @pytest.mark.rows("R4")
 def test_outputs_too_large_are_sent_in_part(bench: Bench, tmp_path: Path) -> None:
     big = tmp_path / "big"
-    big.write_bytes(b"x" * (SHORT + 1000))
+    big.write_bytes(b"x" * (TRUNCATED_BYTES + 1000))
 
     def small_only(request: httpx.Request) -> httpx.Response | None:
         return (
             refuse(413)
-            if len(request.content) > SHORT + 5000 or b'"stdout_truncated":false' in request.content
+            if len(request.content) > TRUNCATED_BYTES + 5000 or b'"stdout_truncated":false' in request.content
             else None
         )
 
     bench.plane.rules.append(small_only)
     bench.do(deliver(Finding(outcome=Outcome.OK, stdout_path=str(big))))
     parts = bench.plane.results["op-1"][0]
-    assert len(parts["stdout"]) == SHORT
+    assert len(parts["stdout"]) == TRUNCATED_BYTES
     assert parts["metadata"]["stdout_truncated"] is True
 
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from nanny_ops.control.store.output import LIVE_CAP, Outputs, read_text
 from nanny_ops.errors import Conflict, Unavailable
-from nanny_ops.protocol.redaction import LONGEST_LINE, masked
+from nanny_ops.protocol.redaction import MAX_LINE, masked
 
 
 def names(directory: Path) -> list[str]:
@@ -165,9 +165,9 @@ def read_parts(outputs: Outputs, receipt: str | None, begin: int, end: int, size
 def test_a_line_without_end_is_settled_as_far_as_it_is_certain(tmp_path: Path) -> None:
     outputs = Outputs(tmp_path)
     assert outputs.open("op", None, "stdout") is None
-    outputs.append("op", "stdout", 0, b"x" * (LONGEST_LINE + 7))
+    outputs.append("op", "stdout", 0, b"x" * (MAX_LINE + 7))
     assert outputs.stable_size("op", "stdout") == 7
-    assert outputs.sizes("op") == {"stdout": LONGEST_LINE + 7, "stderr": 0}
+    assert outputs.sizes("op") == {"stdout": MAX_LINE + 7, "stderr": 0}
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 5])

@@ -13,7 +13,7 @@ from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Figures, Guest
 from nanny_ops.lab.pve.state.node import Node
-from nanny_ops.lab.pve.state.task import Hurried, Tasks
+from nanny_ops.lab.pve.state.task import FastPace, Tasks
 
 NOW = 2_000_000_000.0
 ADMIN, AUDITOR, POWERLESS, LIMITED = "root@pam!rig", "agent@pve!mon", "agent@pve!nopriv", "limited@pve!t1"
@@ -35,7 +35,7 @@ class Memory:
 
 def inline() -> Tasks:
     """Tasks that are over when their UPID is answered."""
-    return Tasks(lambda: NOW, Hurried(), lambda work: work())
+    return Tasks(lambda: NOW, FastPace(), lambda work: work())
 
 
 def cluster(release: str = "8.4", nodes: int = 2) -> Cluster:

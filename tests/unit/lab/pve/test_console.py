@@ -2,7 +2,7 @@
 
 import threading
 
-from nanny_ops.lab.pve.state.task import Lifelike, Tasks
+from nanny_ops.lab.pve.state.task import RealisticPace, Tasks
 from tests.unit.lab.pve import pretended
 
 
@@ -10,7 +10,7 @@ def test_a_console_is_a_task_until_somebody_closes_it() -> None:
     asking = pretended.asking()
     api = asking.api
     api.tasks = Tasks(
-        lambda: pretended.NOW, Lifelike(), lambda work: threading.Thread(target=work, daemon=True).start()
+        lambda: pretended.NOW, RealisticPace(), lambda work: threading.Thread(target=work, daemon=True).start()
     )
     reply = asking.reply("POST", "/nodes/pve1/lxc/101/termproxy")
     assert reply.status == 200

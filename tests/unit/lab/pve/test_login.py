@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.lab.pve.login import TICKET_LIFE, Login
+from nanny_ops.lab.pve.login import TICKET_LIFETIME, Login
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.access import User
 from tests.unit.lab.pve.pretended import NOW, asking, rights
@@ -52,19 +52,19 @@ def test_a_ticket_reads_alone_and_changes_only_with_the_second_token() -> None:
         with pytest.raises(Refusal, match="Permission denied - invalid csrf token"):
             made.identify("POST", cookie | wrong, NOW)
     with pytest.raises(Refusal, match="Authentication failed!"):
-        made.identify("GET", cookie, NOW + TICKET_LIFE + 1)
+        made.identify("GET", cookie, NOW + TICKET_LIFETIME + 1)
 
 
 def test_a_ticket_is_taken_in_place_of_the_password() -> None:
     made = login()
-    assert made.password_fits("root@pam", "right", NOW)
-    assert made.password_fits("root@pam", made.ticket("root@pam", NOW), NOW)
-    assert not made.password_fits("agent@pve", made.ticket("root@pam", NOW), NOW)
-    assert not made.password_fits("root@pam", "wrong", NOW)
+    assert made.check_password("root@pam", "right", NOW)
+    assert made.check_password("root@pam", made.ticket("root@pam", NOW), NOW)
+    assert not made.check_password("agent@pve", made.ticket("root@pam", NOW), NOW)
+    assert not made.check_password("root@pam", "wrong", NOW)
 
 
 def test_a_user_without_a_password_has_none_that_fits() -> None:
-    assert not login().password_fits("agent@pve", "", NOW)
+    assert not login().check_password("agent@pve", "", NOW)
 
 
 def test_the_whole_api_asks_for_it() -> None:

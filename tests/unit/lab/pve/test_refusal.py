@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.lab.pve.refusal import PasswordWrong, Refusal, not_implemented, wrong_parameters
+from nanny_ops.lab.pve.refusal import PasswordWrong, Refusal, invalid_parameters, not_implemented
 
 
 @pytest.mark.rows("PVE-01")
@@ -18,7 +18,7 @@ def test_the_sentence_ends_with_a_newline_in_the_body() -> None:
 
 @pytest.mark.rows("PVE-01")
 def test_wrong_parameters_are_named() -> None:
-    refusal = wrong_parameters({"type": "no"})
+    refusal = invalid_parameters({"type": "no"})
     assert (refusal.status, refusal.text) == (400, "Parameter verification failed.")
     assert (refusal.answer() or {})["errors"] == {"type": "no"}
 

@@ -7,14 +7,14 @@ import pytest
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.pve.refusal import Refusal
-from nanny_ops.lab.pve.state.task import KEPT_BY_CLUSTER, Hurried, Lifelike, Task, Tasks, Work, Worker
+from nanny_ops.lab.pve.state.task import MAX_CLUSTER_TASKS, FastPace, RealisticPace, Task, Tasks, Work, Worker
 
 OWNER = "root@pam!rig"
 
 
 @pytest.fixture
 def tasks() -> Iterator[Tasks]:
-    made = Tasks(lambda: 0x6B020A25, Hurried())
+    made = Tasks(lambda: 0x6B020A25, FastPace())
     yield made
     made.close()
 
@@ -77,7 +77,7 @@ def test_warnings_are_counted(tasks: Tasks) -> None:
 
 @pytest.mark.rows("PVE-19")
 def test_an_aborted_task_ends_early() -> None:
-    tasks = Tasks(lambda: 1.0, Lifelike())
+    tasks = Tasks(lambda: 1.0, RealisticPace())
     try:
         task = tasks.find("pve1", tasks.begin("pve1", "vzdump", 1, OWNER, lambda worker: worker.spend(3600)))
         task.interrupted.set()
@@ -114,7 +114,7 @@ def test_another_node_does_not_know_it(tasks: Tasks) -> None:
 
 
 def test_the_cluster_tells_the_last_of_each_node(tasks: Tasks) -> None:
-    for _ in range(KEPT_BY_CLUSTER + 2):
+    for _ in range(MAX_CLUSTER_TASKS + 2):
         run(tasks, lambda _worker: None)
-    assert len(tasks.of_cluster(["pve1", "pve2"])) == KEPT_BY_CLUSTER
-    assert len(tasks.of("pve1")) == KEPT_BY_CLUSTER + 2
+    assert len(tasks.of_cluster(["pve1", "pve2"])) == MAX_CLUSTER_TASKS
+    assert len(tasks.of("pve1")) == MAX_CLUSTER_TASKS + 2

@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, AGENT_TOKEN, Lab
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain_job import carry_out
+from nanny_ops.machine.drain_job import execute
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.task import Api, Pace, Upid
 from nanny_ops.machine.verbs import JobResult, ProxmoxAccess
@@ -48,7 +48,7 @@ class Node(ClusterAccess):
         return self.admin
 
     def do(self, action: DrainAction, **fields: Any) -> JobResult:
-        return carry_out(self.directory, DrainSpec(action=action, **{"maintenance_id": "m", **fields}), self)
+        return execute(self.directory, DrainSpec(action=action, **{"maintenance_id": "m", **fields}), self)
 
     def evacuate(self, *vmids: int, **fields: Any) -> JobResult:
         moves = [GuestMove(vmid=vmid, target="pve3") for vmid in vmids]

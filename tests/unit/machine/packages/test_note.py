@@ -51,7 +51,7 @@ def test_each_kind_finds_its_place():
         b"nanny-note []",
         b"nanny-note {" + b'"a":{' * 3000,
         b' nanny-note {"kind": "conffile", "path": "/x"}',
-        b'nanny-note {"kind": "conffile", "path": "' + b"x" * note.LONGEST_NOTE + b'"}',
+        b'nanny-note {"kind": "conffile", "path": "' + b"x" * note.MAX_NOTE + b'"}',
         b"nanny-note \xff\xfe",
     ],
 )

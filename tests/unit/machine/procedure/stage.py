@@ -13,7 +13,7 @@ from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.workflow import Workflow
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.script_run import Verdict
 from nanny_ops.machine.target import Call, RunState
 from nanny_ops.machine.verbs import ScriptJob
@@ -28,8 +28,8 @@ UNIT = Probe(kind="unit", unit="app.service")
 DF = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/x 9 9 4194304 1% /\n"
 
 
-def ended(code: int | None, stdout: bytes = b"", stderr: bytes = b"", **more: Any) -> Done:
-    return Done(argv=(), exit_code=code, stdout=stdout, stderr=stderr, **more)
+def ended(code: int | None, stdout: bytes = b"", stderr: bytes = b"", **more: Any) -> ProcessResult:
+    return ProcessResult(argv=(), exit_code=code, stdout=stdout, stderr=stderr, **more)
 
 
 @dataclass
@@ -43,14 +43,14 @@ class FakeTarget:
     halted: list[str] = field(default_factory=list)
     before: Callable[[], None] = lambda: None
 
-    def command(self, argv: Sequence[str], seconds: float) -> Done:
+    def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
         del seconds
         self.before()
         if not self.node.running:
             return ended(255, stderr=b"container '101' not running!\n")
         return question_round.answer(argv, self.one) if question_round.is_round(argv) else self.one(argv)
 
-    def one(self, argv: Sequence[str]) -> Done:
+    def one(self, argv: Sequence[str]) -> ProcessResult:
         if argv[0] == "df":
             return ended(0, self.df.encode())
         if argv[0] == "systemctl":
@@ -78,8 +78,8 @@ class FakeScripts:
     cap: int = 0
     at_once: bool = False
 
-    def run(self, call: Call, *, begun: Callable[[], None], prefix: str = "") -> Verdict:
-        del begun, prefix
+    def run(self, call: Call, *, on_start: Callable[[], None], prefix: str = "") -> Verdict:
+        del on_start, prefix
         self.before()
         name = call.job_id.rpartition("-")[2]
         self.ran.append(name)
@@ -147,8 +147,8 @@ class Play:
     def workflow(self) -> Workflow:
         return Workflow(self.context(), self._run_script, lambda: None)
 
-    def _run_script(self, begun: Callable[[], None]) -> Verdict:
-        begun()
+    def _run_script(self, on_start: Callable[[], None]) -> Verdict:
+        on_start()
         self.scripts_run += 1
         if self.script is not None:
             return self.script()

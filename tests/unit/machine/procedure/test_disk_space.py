@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine.procedure import disk_space
 from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.run import Done, run
+from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.target import Lxc
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.procedure.stage import Play, ended
@@ -71,7 +71,7 @@ def test_what_is_enough_for_an_upgrade_stops_none(tmp_path: Path, found: dict[st
 def test_a_container_is_not_asked_for_the_boot_of_its_host(tmp_path: Path) -> None:
     asked: list[str] = []
 
-    def pct(argv: Sequence[str], **_options: object) -> Done:
+    def pct(argv: Sequence[str], **_options: object) -> ProcessResult:
         asked.extend(argv)
         return ended(0, f"{BLOCKS}== inodes\n{INODES}".encode())
 
@@ -85,7 +85,7 @@ def test_a_real_shell_answers_all_in_one_go(tmp_path: Path) -> None:
     play = Play(tmp_path)
     calls: list[Sequence[str]] = []
 
-    def here(argv: Sequence[str]) -> Done:
+    def here(argv: Sequence[str]) -> ProcessResult:
         calls.append(argv)
         return run(argv, timeout=30)
 

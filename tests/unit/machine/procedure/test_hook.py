@@ -40,7 +40,7 @@ def test_one_that_was_running_when_its_supervisor_was_killed_is_ended_and_not_be
     play = Play(tmp_path, Plan(hooks=[hook("pre"), hook("pre")]))
     play.context().journal.begin("hook-1")
     context = play.context()
-    hooks.cut_short(context)
+    hooks.stop_interrupted(context)
     assert play.target.halted == ["op-1-hook-1"]
     assert [one.outcome for one in context.hooks] == ["unknown"]
     assert hooks.pending(context, lambda _one: True) == [1]

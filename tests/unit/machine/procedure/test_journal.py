@@ -11,7 +11,7 @@ AT = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 def test_what_was_begun_and_ended_is_known_to_who_comes_after(tmp_path: Path) -> None:
     first = Journal(tmp_path, lambda: AT)
-    assert not first.begun_anything
+    assert not first.has_entries
     first.begin("protect")
     first.note(snapshot="nanny-1", found="stopped")
     first.end(Step(name="protect", reason="made", started_at="x", duration_ms=3))
@@ -21,7 +21,7 @@ def test_what_was_begun_and_ended_is_known_to_who_comes_after(tmp_path: Path) ->
     assert second.ended("protect") == Step(name="protect", reason="made", started_at="x", duration_ms=3)
     assert (second.begun("script"), second.ended("script")) == (True, None)
     assert [(step.name, step.outcome) for step in second.steps] == [("protect", "ok"), ("script", "unknown")]
-    assert [(step.name, step.outcome) for step in second.so_far] == [("protect", "ok"), ("script", "running")]
+    assert [(step.name, step.outcome) for step in second.current_steps] == [("protect", "ok"), ("script", "running")]
     assert (tmp_path / NAME).stat().st_mode & 0o777 == 0o600
 
 

@@ -29,7 +29,7 @@ def test_services_that_come_and_go_are_no_loss() -> None:
     ],
 )
 def test_a_page_that_was_fetched_inside_a_machine(answer: QueryResult, healthy: bool | None) -> None:
-    assert probe_checks.judge(PAGE, answer, None)[0] is healthy
+    assert probe_checks.evaluate(PAGE, answer, None)[0] is healthy
 
 
 def test_no_question_may_say_more_than_a_round_takes() -> None:

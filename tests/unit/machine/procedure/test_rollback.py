@@ -71,7 +71,7 @@ def test_it_needs_a_snapshot_and_the_plans_word(tmp_path: Path) -> None:
 
 
 def pending(play: Play) -> list[int]:
-    return [one.vmid for one in pending_start.listing(play.directory / "starts")]
+    return [one.vmid for one in pending_start.list_pending(play.directory / "starts")]
 
 
 def test_what_was_set_back_is_not_set_back_again_because_it_does_not_start(tmp_path: Path) -> None:

@@ -2,11 +2,11 @@
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.target_query import MAX_OUTPUT, Query, QueryResult
-from nanny_ops.machine.target import Here
+from nanny_ops.machine.target import Host
 
 
 def ask(*questions: Query) -> list[QueryResult]:
-    return target_query.run_queries(Here("/usr/bin:/bin"), questions, lambda: "mark")
+    return target_query.run_queries(Host("/usr/bin:/bin"), questions, lambda: "mark")
 
 
 def test_each_gets_its_own_answer() -> None:
@@ -46,11 +46,11 @@ def test_one_that_hangs_or_leaves_a_child_costs_its_own_time_only() -> None:
 
 
 def test_a_target_that_does_not_answer_tells_why_for_each() -> None:
-    class Gone(Here):
+    class Gone(Host):
         def command(self, argv, seconds):
             return question_of(self, ["sh", "-c", "echo gone >&2; exit 255"], seconds)
 
-    question_of = Here.command
+    question_of = Host.command
     found = target_query.run_queries(Gone(), [Query(argv=["true"], seconds=1)] * 2)
     assert found == [QueryResult(code=None, output="gone")] * 2
 
@@ -58,7 +58,7 @@ def test_a_target_that_does_not_answer_tells_why_for_each() -> None:
 def test_a_round_that_is_too_long_is_asked_in_several() -> None:
     sizes = []
 
-    class Counted(Here):
+    class Counted(Host):
         def command(self, argv, seconds):
             sizes.append(sum(map(len, argv)))
             return super().command(argv, seconds)

@@ -3,14 +3,14 @@
 import pytest
 
 from nanny_ops.errors import ProxmoxForbidden, ProxmoxUnreachable
-from nanny_ops.machine.proxmox.data_quality import LINES, DataQuality, Line, of_error
+from nanny_ops.machine.proxmox.data_quality import LINES, DataQuality, Quality, of_error
 
 
 def test_what_most_have_in_common_is_said_once_with_the_oldest_time() -> None:
     ledger = DataQuality()
     for number in range(5):
-        ledger.note("guest.config", f"lxc/{number}", Line("ok", 1000.0 + number))
-    ledger.note("guest.config", "lxc/9", Line("failed", reason="no."))
+        ledger.note("guest.config", f"lxc/{number}", Quality("ok", 1000.0 + number))
+    ledger.note("guest.config", "lxc/9", Quality("failed", reason="no."))
     facts = ledger.facts()
     assert [(one["object"], one["state"], one["at"]) for one in facts] == [
         ("", "ok", "1970-01-01T00:16:40.000Z"),
@@ -21,7 +21,7 @@ def test_what_most_have_in_common_is_said_once_with_the_oldest_time() -> None:
 def test_another_reason_is_not_told_as_the_common_one() -> None:
     ledger = DataQuality()
     for name, place in (("a", "a"), ("b", "a"), ("c", "c")):
-        ledger.note("node.updates", name, Line("forbidden", privilege="Sys.Modify", reason=f"not on {place}"))
+        ledger.note("node.updates", name, Quality("forbidden", privilege="Sys.Modify", reason=f"not on {place}"))
     assert [(one["object"], one["reason"]) for one in ledger.facts()] == [("", "not on a"), ("c", "not on c")]
 
 
@@ -29,22 +29,22 @@ def test_what_several_guests_lack_is_logged_without_the_path_of_one() -> None:
     ledger = DataQuality()
     for vmid in (203, 204):
         reason = f"The API token lacks VM.Monitor on /vms/{vmid}."
-        ledger.note("guest.agent", f"qemu/{vmid}", Line("forbidden", privilege="VM.Monitor", reason=reason))
+        ledger.note("guest.agent", f"qemu/{vmid}", Quality("forbidden", privilege="VM.Monitor", reason=reason))
     assert ledger.problems() == ["The API token lacks VM.Monitor on /vms. (2 times in guest.agent)"]
 
 
 def test_very_many_reasons_take_one_line() -> None:
     ledger = DataQuality()
     for number in range(LINES):
-        ledger.note("guest.config", f"lxc/{number}", Line("failed", reason=f"{number} is away."))
+        ledger.note("guest.config", f"lxc/{number}", Quality("failed", reason=f"{number} is away."))
     assert len(ledger.facts()) == 1
 
 
 def test_problems_are_said_once_with_their_number_and_what_is_absent_is_none() -> None:
     ledger = DataQuality()
     for number in range(3):
-        ledger.note("guest.config", f"lxc/{number}", Line("failed", reason=f"{number} is away."))
-    ledger.note("cluster.ceph", "", Line("absent", reason="not installed"))
+        ledger.note("guest.config", f"lxc/{number}", Quality("failed", reason=f"{number} is away."))
+    ledger.note("cluster.ceph", "", Quality("absent", reason="not installed"))
     assert ledger.problems() == ["0 is away. (3 times in guest.config)"]
 
 
@@ -64,5 +64,5 @@ def test_an_error_is_failed_stale_or_forbidden_and_never_ok(wrong: ProxmoxUnreac
 def test_the_lines_have_a_bound() -> None:
     ledger = DataQuality()
     for number in range(LINES + 100):
-        ledger.note("s", f"lxc/{number}", Line("ok", privilege=str(number)))
+        ledger.note("s", f"lxc/{number}", Quality("ok", privilege=str(number)))
     assert len(ledger.facts()) == LINES

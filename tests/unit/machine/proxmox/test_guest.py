@@ -52,4 +52,4 @@ def test_tags_are_sorted_as_the_api_sorts_them(text: str) -> None:
 @settings(max_examples=50)
 @given(st.none() | st.integers() | st.floats() | st.text(max_size=10))
 def test_whatever_stands_for_a_number_is_a_number(value: object) -> None:
-    assert guest.whole(value) >= 0
+    assert guest.to_int(value) >= 0

@@ -25,24 +25,24 @@ def test_a_guest_without_a_word_about_it_is_not_managed(status: dict[str, Any], 
 
 @pytest.mark.parametrize(("row", "wanted"), [({}, "started"), ({"state": "enabled"}, "started"), ({"state": "x"}, "x")])
 def test_a_state_that_is_not_told_is_the_usual_one(row: dict[str, Any], wanted: str) -> None:
-    assert ha.wanted(Recorded().say(RESOURCE, row), WEB) == wanted
+    assert ha.requested_state(Recorded().say(RESOURCE, row), WEB) == wanted
 
 
 def test_nothing_is_changed_that_is_as_it_was() -> None:
     made = api("stopped")
-    ha.put_back(made, WEB, "stopped", pace=Time().pace)
+    ha.restore_state(made, WEB, "stopped", pace=Time().pace)
     assert made.made("PUT") == []
 
 
 def test_what_a_token_may_not_change_this_node_changes_itself() -> None:
     forbidden = refused(403, "Permission check failed (/, Sys.Console)")
     made, here = api("stopped", answer=forbidden), api("stopped")
-    ha.put_back(made, WEB, "disabled", pace=Time().pace, here=here)
+    ha.restore_state(made, WEB, "disabled", pace=Time().pace, local_api=here)
     assert ("PUT", RESOURCE, {"state": "disabled"}) in here.calls
 
 
 def test_an_error_that_stays_is_told() -> None:
     time = Time()
     with pytest.raises(errors.TaskUnfinished, match="not cleared the error"):
-        ha.put_back(api("stopped", "error"), WEB, "started", pace=time.pace)
+        ha.restore_state(api("stopped", "error"), WEB, "started", pace=time.pace)
     assert sum(time.slept) == ha.ROUNDS

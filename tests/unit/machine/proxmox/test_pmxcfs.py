@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
 from nanny_ops.lab.pve.certificate import Authority
 from nanny_ops.machine import metrics
-from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs, is_here
+from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs, is_local
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def test_a_file_that_cannot_be_read_is_an_error(root: Path) -> None:
     ],
 )
 def test_an_address_of_this_machine_is_known(url: str, here: bool) -> None:
-    assert is_here(url) is here
+    assert is_local(url) is here
 
 
 def test_only_the_first_certificate_of_each_file_is_the_nodes(root: Path) -> None:
@@ -89,4 +89,4 @@ def test_an_address_of_an_interface_is_this_machines() -> None:
     for listed in metrics.addresses().values():
         for address in listed:
             host = f"[{address}]" if ":" in address else address
-            assert is_here(f"https://{host}:8006") or address.startswith("fe80")
+            assert is_local(f"https://{host}:8006") or address.startswith("fe80")

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from nanny_ops import errors
-from nanny_ops.machine.proxmox.pvesh import PATIENCE, SHUTDOWN, Pvesh
-from nanny_ops.machine.run import Done
+from nanny_ops.machine.proxmox.pvesh import SHUTDOWN, TIMEOUT, Pvesh
+from nanny_ops.machine.run import ProcessResult
 
 UPID = "UPID:pve1:00002454:0004391E:6B020960:vzstart:101:root@pam:"
 
@@ -20,9 +20,9 @@ class Program:
         self.argv: list[str] = []
         self.timeout = 0.0
 
-    def __call__(self, argv: Sequence[str], *, timeout: float, **_how: Any) -> Done:
+    def __call__(self, argv: Sequence[str], *, timeout: float, **_how: Any) -> ProcessResult:
         self.argv, self.timeout = list(argv), timeout
-        return Done(argv=tuple(argv), **self.done)
+        return ProcessResult(argv=tuple(argv), **self.done)
 
 
 def test_a_question_is_answered_with_data() -> None:
@@ -38,7 +38,7 @@ def test_an_order_returns_its_task_and_is_given_time(said: str) -> None:
     assert program.argv[3:7] == ["--timeout", "600", "--forceStop", "0"]
     assert program.timeout == SHUTDOWN + 600
     assert Pvesh(program).post("nodes/localhost/lxc/101/status/reboot", timeout=600) == UPID
-    assert program.timeout == PATIENCE + 600
+    assert program.timeout == TIMEOUT + 600
     assert Pvesh(Program()).put("cluster/ha/resources/ct:101", state="started") is None
 
 

@@ -26,7 +26,7 @@ def members(root: Path, text: str) -> Path:
 def test_on_the_node_the_file_counts_and_nobody_is_asked(tmp_path: Path, truth: int) -> None:
     root = members(tmp_path, json.dumps({"nodename": "pve1", "cluster": {"quorate": truth}}))
     api = asked(1 - truth, 1 - truth)
-    assert quorum.has(api, root) is bool(truth)
+    assert quorum.is_quorate(api, root) is bool(truth)
     assert api.calls == []
     found = quorum.corrected(api.get("cluster/status"), api.get, root)
     assert found[0] == {"type": "cluster", "quorate": truth}
@@ -39,14 +39,14 @@ def test_on_the_node_the_file_counts_and_nobody_is_asked(tmp_path: Path, truth: 
 )
 def test_without_the_file_a_no_is_asked_about_once_more(tmp_path: Path, status: int, live: Any, truth: bool) -> None:
     api = asked(status, live)
-    assert quorum.has(api, tmp_path) is truth
+    assert quorum.is_quorate(api, tmp_path) is truth
     assert quorum.corrected(api.get("cluster/status"), api.get, None)[0]["quorate"] == int(truth)
 
 
 def test_a_node_on_its_own_needs_none(tmp_path: Path) -> None:
     rows = [{"type": "node", "name": "pve1"}]
     assert quorum.of_files(members(tmp_path, '{"nodename": "pve1", "version": 1}')) is None
-    assert quorum.has(Recorded().say("cluster/status", rows), tmp_path)
+    assert quorum.is_quorate(Recorded().say("cluster/status", rows), tmp_path)
     assert quorum.corrected(rows, Recorded().get, tmp_path) == rows
 
 

@@ -16,7 +16,7 @@ def task(number: int, start: int, end: int | None = None, status: str = "OK", **
 def test_a_failure_is_told_once() -> None:
     tasks, bad = TaskList(), task(1, 100, 110, "job errors")
     assert [one["upid"] for one in tasks.store("n", [bad])[0]] == ["UPID:n:1:"]
-    assert tasks.question("n") == {"source": "all", "limit": 500, "since": 100}
+    assert tasks.parameters("n") == {"source": "all", "limit": 500, "since": 100}
     assert tasks.store("n", [bad]) == ([], set())
 
 
@@ -28,7 +28,7 @@ def test_warnings_are_no_failure() -> None:
 def test_a_long_task_that_began_before_the_last_look_is_still_seen_to_end() -> None:
     tasks = TaskList()
     tasks.store("n", [task(1, 100), task(2, 5000, 5001)])
-    assert tasks.question("n")["since"] == 100
+    assert tasks.parameters("n")["since"] == 100
     failed, touched = tasks.store("n", [task(1, 100, 9000, "aborted"), task(2, 5000, 5001)])
     assert [one["status"] for one in failed] == ["aborted"]
     assert touched == {101}

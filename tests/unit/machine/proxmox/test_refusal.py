@@ -3,7 +3,7 @@
 import pytest
 
 from nanny_ops import errors
-from nanny_ops.machine.proxmox.refusal import meaning
+from nanny_ops.machine.proxmox.refusal import to_error
 from tests.unit.machine.proxmox.recorded import changes
 
 
@@ -27,7 +27,7 @@ from tests.unit.machine.proxmox.recorded import changes
 def test_recorded_refusals_have_names(name: str, error: type[errors.ProxmoxError]) -> None:
     entry = changes()[name]
     text = entry["final"]["exitstatus"] if "final" in entry else entry["reason"]
-    found = meaning(text, "It")
+    found = to_error(text, "It")
     assert type(found) is error
     assert found.message.startswith("It: ")
 
@@ -42,11 +42,11 @@ def test_recorded_refusals_have_names(name: str, error: type[errors.ProxmoxError
     ],
 )
 def test_other_refusals_have_names(text: str, error: type[errors.ProxmoxError]) -> None:
-    assert type(meaning(text, "It")) is error
+    assert type(to_error(text, "It")) is error
 
 
 def test_the_lock_is_named() -> None:
-    found = meaning("CT is locked (snapshot-delete)", "Guest 103")
+    found = to_error("CT is locked (snapshot-delete)", "Guest 103")
     assert found is not None
     assert (found.message, found.details["lock"]) == (
         "Guest 103: the guest is locked (snapshot-delete).",
@@ -55,4 +55,4 @@ def test_the_lock_is_named() -> None:
 
 
 def test_an_unknown_sentence_has_no_name() -> None:
-    assert meaning("you can't start a CT if it's a template", "It") is None
+    assert to_error("you can't start a CT if it's a template", "It") is None

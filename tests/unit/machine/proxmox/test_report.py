@@ -83,7 +83,7 @@ def test_an_agent_that_is_not_elected_speaks_for_its_own_node() -> None:
 def test_the_elected_one_speaks_for_the_dead_and_for_those_without_an_agent() -> None:
     place = make_scope("n1", STATUS, NODE_ROWS, wide=True, others=["n2", "n9"])
     assert (place.reported, place.wide) == ({"n1", "n2", "n3"}, True)
-    assert [place.answers(node) for node in ("n1", "n2", "n3", "n9")] == [True, True, False, False]
+    assert [place.is_online(node) for node in ("n1", "n2", "n3", "n9")] == [True, True, False, False]
 
 
 def test_a_node_that_stands_alone_is_all_there_is() -> None:

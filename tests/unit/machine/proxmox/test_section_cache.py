@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.errors import ProxmoxError, ProxmoxGone, ProxmoxUnreachable
 from nanny_ops.machine.proxmox.data_quality import DataQuality
 from nanny_ops.machine.proxmox.permissions import Permissions
-from nanny_ops.machine.proxmox.section_cache import ABSENT_AGAIN, AGAIN, SectionCache
+from nanny_ops.machine.proxmox.section_cache import ABSENT_INTERVAL, RETRY_INTERVAL, SectionCache
 from nanny_ops.machine.proxmox.sections import HOUR, Section, Subject
 from tests.fakes.proxmox import refused
 
@@ -27,9 +27,9 @@ def due(keeper: SectionCache, now: float) -> bool:
     ("answer", "word", "again"),
     [
         ({"x": 1}, "ok", HOUR),
-        (ProxmoxUnreachable("away."), "failed", AGAIN),
-        (refused(500, "binary not installed: /usr/bin/ceph-mon"), "absent", ABSENT_AGAIN),
-        (refused(501, "Method 'GET /x' not implemented"), "absent", ABSENT_AGAIN),
+        (ProxmoxUnreachable("away."), "failed", RETRY_INTERVAL),
+        (refused(500, "binary not installed: /usr/bin/ceph-mon"), "absent", ABSENT_INTERVAL),
+        (refused(501, "Method 'GET /x' not implemented"), "absent", ABSENT_INTERVAL),
         (refused(403, "Permission check failed (/, Sys.Audit)"), "forbidden", HOUR),
     ],
 )

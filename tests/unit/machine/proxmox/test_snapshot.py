@@ -25,11 +25,11 @@ def api(*names: str, possible: int = 1) -> Recorded:
 
 
 def test_the_list_is_in_order_and_without_the_present() -> None:
-    found = snapshot.listing(api(), SNAP)
+    found = snapshot.list_snapshots(api(), SNAP)
     assert [(each.name, each.own) for each in found] == [("s1", False), ("nanny-pre", True)]
     recorded = changes()["get_lxc_snapshot_list--with_snaps"]
     told = Recorded().say(f"{SNAP.path}/snapshot", recorded["answer"])
-    assert [each.name for each in snapshot.listing(told, SNAP)] == ["s1", "pre_patch_1"]
+    assert [each.name for each in snapshot.list_snapshots(told, SNAP)] == ["s1", "pre_patch_1"]
 
 
 @pytest.mark.rows("PVE-31")

@@ -74,7 +74,7 @@ def test_a_task_that_does_not_end_is_told_at_the_deadline() -> None:
     with pytest.raises(errors.TaskUnfinished, match="after 30 s"):
         follow(api, begun(api, "post_lxc_start--ok"), 30, pace=time.pace)
     assert time.now == pytest.approx(1030)
-    assert max(time.slept) <= task.LONGEST_PAUSE
+    assert max(time.slept) <= task.MAX_PAUSE
 
 
 def test_a_node_that_is_away_for_a_while_is_asked_again() -> None:

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from nanny_ops.lab.pve.schema.form import FORMS, complaint
+from nanny_ops.lab.pve.schema.form import FORMS, validate
 
 
 @pytest.mark.parametrize(
@@ -20,12 +20,12 @@ from nanny_ops.lab.pve.schema.form import FORMS, complaint
     ],
 )
 def test_good_and_bad_values(form: str, good: str, bad: str) -> None:
-    assert complaint(form, good, privileges={"VM.Audit"}) == ""
-    assert complaint(form, bad, privileges={"VM.Audit"}) != ""
+    assert validate(form, good, privileges={"VM.Audit"}) == ""
+    assert validate(form, bad, privileges={"VM.Audit"}) != ""
 
 
 def test_a_format_nobody_knows_takes_anything() -> None:
-    assert complaint("pve-nosuch", "?", privileges=()) == ""
+    assert validate("pve-nosuch", "?", privileges=()) == ""
 
 
 def test_patterns_are_patterns() -> None:

@@ -25,7 +25,7 @@ class ActionModule(ActionBase):
     def run(self, tmp=None, task_vars=None):
         """Take the work, or note that it is done."""
         result = super().run(tmp, task_vars)
-        _spec, asked = self.validate_argument_spec(
+        _spec, options = self.validate_argument_spec(
             argument_spec={
                 "key": {"type": "str", "required": True, "no_log": False},
                 "directory": {"type": "path", "required": True},
@@ -35,29 +35,31 @@ class ActionModule(ActionBase):
             }
         )
         try:
-            ledger = Ledger(asked["directory"], asked["key"])
-            how = self._look if self._task.check_mode else self._finish if asked["state"] == "done" else self._take
-            return {**result, **how(ledger, asked)}
-        except (LedgerError, OSError) as wrong:
-            raise AnsibleActionFail(str(wrong)) from wrong
+            ledger = Ledger(options["directory"], options["key"])
+            action = (
+                self._check if self._task.check_mode else self._finish if options["state"] == "done" else self._claim
+            )
+            return {**result, **action(ledger, options)}
+        except (LedgerError, OSError) as error:
+            raise AnsibleActionFail(str(error)) from error
 
-    def _look(self, ledger, asked):
+    def _check(self, ledger, options):
         done = ledger.is_done()
-        return {"changed": not done, "mine": not done and asked["state"] == "begun", "resumed": False}
+        return {"changed": not done, "mine": not done and options["state"] == "begun", "resumed": False}
 
-    def _finish(self, ledger, asked):
+    def _finish(self, ledger, options):
         changed = ledger.finish()
-        ledger.forget(asked["keep_days"])
+        ledger.prune(options["keep_days"])
         return {"changed": changed, "mine": False, "resumed": False}
 
-    def _take(self, ledger, asked):
-        me, ends = owner_of(os.getppid(), os.environ.get(RUN, "")), time.monotonic() + asked["wait"]
+    def _claim(self, ledger, options):
+        me, ends = owner_of(os.getppid(), os.environ.get(RUN, "")), time.monotonic() + options["wait"]
         while True:
-            found = ledger.take(me)
-            if found != "busy":
-                return {"changed": found in ("new", "resumed"), "mine": found != "done", "resumed": found == "resumed"}
+            state = ledger.claim(me)
+            if state != "busy":
+                return {"changed": state in ("new", "resumed"), "mine": state != "done", "resumed": state == "resumed"}
             if time.monotonic() > ends:
                 raise LedgerError(
-                    "another playbook has been doing %s for longer than %d s" % (ledger.key, asked["wait"])
+                    "another playbook has been doing %s for longer than %d s" % (ledger.key, options["wait"])
                 )
             time.sleep(PAUSE)

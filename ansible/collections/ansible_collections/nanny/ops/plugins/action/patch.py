@@ -15,7 +15,7 @@ from ansible_collections.nanny.ops.plugins.module_utils import text
 from ansible_collections.nanny.ops.plugins.module_utils.order import diff_of
 from ansible_collections.nanny.ops.plugins.plugin_utils import carried, verdict
 from ansible_collections.nanny.ops.plugins.plugin_utils.report import masked
-from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, Refused, ScriptRun, Unheard
+from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, NoResponse, Refused, ScriptRun
 
 HOLD = {"name": {"type": "str", "required": True}, "reason": {"type": "str", "default": ""}}
 SPEC = {
@@ -40,7 +40,7 @@ SPEC = {
 #: A connection that is root in its container already; become would look for sudo there.
 ROOT_ALREADY = "proxmox_pct_remote"
 #: With something to read a connection makes no terminal, which would change the ends of lines.
-NOTHING = b"\n"
+EMPTY_INPUT = b"\n"
 
 
 class ActionModule(ActionBase):
@@ -59,22 +59,22 @@ class ActionModule(ActionBase):
             options["mode"] = "dry-run"
         environment = {}
         self._compute_environment_string(environment)
-        run = ScriptRun(self._ask, self._reset, time.sleep, "nanny-run-" + uuid.uuid4().hex, environment)
+        run = ScriptRun(self._execute, self._reset, time.sleep, "nanny-run-" + uuid.uuid4().hex, environment)
         try:
-            system, _life = run.look()
-        except Unheard as unheard:
-            raise AnsibleConnectionFailure(to_text(unheard)) from unheard
-        return self._told(run, options, self._patched(run, options, system, task_vars["inventory_hostname"]))
+            system, _boot_id = run.inspect()
+        except NoResponse as error:
+            raise AnsibleConnectionFailure(to_text(error)) from error
+        return self._to_result(run, options, self._patch(run, options, system, task_vars["inventory_hostname"]))
 
-    def _patched(self, run, options, system, name):
+    def _patch(self, run, options, system, name):
         """Return the result of the script's run, and its exit, None if that is unknown."""
 
         def to_result(outcome, reason, ended=None):
             return verdict.operation(name, options["mode"], outcome, reason, ended, options["holds"]), ended
 
-        script, why = self._script(options["script"], system)
+        script, cause = self._script(options["script"], system)
         if not script:
-            return to_result("unsupported", why)
+            return to_result("unsupported", cause)
         try:
             ended = run.run(script, _interpreter(script), _arguments(options), options["timeout_seconds"])
         except Refused as refusal:
@@ -83,23 +83,23 @@ class ActionModule(ActionBase):
             return to_result("unknown", str(lost))
         try:
             run.clear()
-        except Unheard as unheard:
-            self._display.warning("What the run has left in /var/tmp could not be removed: %s" % unheard)
-        return to_result(*verdict.judged(ended, options["timeout_seconds"]), ended)
+        except NoResponse as error:
+            self._display.warning("What the run has left in /var/tmp could not be removed: %s" % error)
+        return to_result(*verdict.evaluate(ended, options["timeout_seconds"]), ended)
 
     def _script(self, path, system):
         if path:
             with open(self._find_needle("files", path), "rb") as file:
-                return self._runnable(file.read()), ""
-        found = carried.words(system)
-        name, why = carried.script_for(found)
+                return self._normalize(file.read()), ""
+        ids = carried.system_ids(system)
+        name, reason = carried.script_for(ids)
         if name:
             return carried.script(name), ""
-        return b"", why or "No carried script serves %s; name one with the option script." % (
-            ", ".join(found) or "an unknown system"
+        return b"", reason or "No carried script serves %s; name one with the option script." % (
+            ", ".join(ids) or "an unknown system"
         )
 
-    def _runnable(self, script):
+    def _normalize(self, script):
         """Return a script as Linux runs it, and warn where it was saved otherwise."""
         try:
             plain = text.decode(script).encode()
@@ -109,11 +109,11 @@ class ActionModule(ActionBase):
             self._display.warning("The script has a byte-order mark or Windows line ends; it is converted for Linux.")
         return plain
 
-    def _told(self, run, options, patched):
+    def _to_result(self, run, options, patched):
         """Return the task's result, after a restart where one is wanted and needed."""
         operation, ended = patched
         good = operation["outcome"] in (*verdict.GOOD, *options["accept"])
-        rebooted = good and self._restarted(run, options, operation)
+        rebooted = good and self._restart(run, options, operation)
         good = good and operation["outcome"] != "not_rebooted"
         packages = bool(operation["package_list"])
         in_doubt = operation["outcome"] in ("unknown", "timed_out") and operation["package_list"] is None
@@ -131,7 +131,7 @@ class ActionModule(ActionBase):
             result.update({key: masked(value.decode("utf-8", "replace")) for key, value in outputs.items()})
         return result
 
-    def _restarted(self, run, options, operation):
+    def _restart(self, run, options, operation):
         """Restart the target where that is wanted and needed, and return whether it came up again."""
         needed = (operation["report"] or {}).get("reboot_required")
         if options["reboot"] == "never" or options["mode"] != "apply" or not needed:
@@ -141,37 +141,37 @@ class ActionModule(ActionBase):
             if run.restart(limit, time.monotonic):
                 operation["report"].update(reboot_required=False, reboot_why=[])
                 return True
-            why = "The target was patched and asked to restart, and did not begin anew within %d s." % limit
+            reason = "The target was patched and asked to restart, and did not begin anew within %d s." % limit
         except Refused as refusal:
-            why = "The target was patched, and cannot restart: %s" % verdict.refused(refusal.word, refusal.more)[1]
-        except Unheard as unheard:
-            why = "The target was patched, and could not be asked to restart: %s" % unheard
-        operation.update(status="failed", outcome="not_rebooted", reason=why)
+            reason = "The target was patched, and cannot restart: %s" % verdict.refused(refusal.word, refusal.more)[1]
+        except NoResponse as error:
+            reason = "The target was patched, and could not be asked to restart: %s" % error
+        operation.update(status="failed", outcome="not_rebooted", reason=reason)
         return False
 
-    def _ask(self, line, stdin):
+    def _execute(self, line, stdin):
         """Run a line in the target's shell and return what it prints. Raises Unheard."""
         connection = self._connection
         try:
             if connection.transport.rpartition(".")[2] == ROOT_ALREADY or connection.become is None:
                 code, out, err = connection.exec_command(
-                    "/bin/sh -c " + shlex.quote(line), in_data=stdin or NOTHING, sudoable=False
+                    "/bin/sh -c " + shlex.quote(line), in_data=stdin or EMPTY_INPUT, sudoable=False
                 )
                 out, err = to_text(out, errors="replace"), to_text(err, errors="replace")
             else:
-                done = self._low_level_execute_command(line, in_data=stdin or NOTHING, encoding_errors="replace")
+                done = self._low_level_execute_command(line, in_data=stdin or EMPTY_INPUT, encoding_errors="replace")
                 code, out, err = done["rc"], done["stdout"], done["stderr"]
-        except AnsibleError as wrong:
-            raise Unheard(to_text(wrong)) from wrong
+        except AnsibleError as error:
+            raise NoResponse(to_text(error)) from error
         if "nanny-run-" not in out:
-            raise Unheard("exit code %s: %s" % (code, masked(err.strip()[-500:])))
+            raise NoResponse("exit code %s: %s" % (code, masked(err.strip()[-500:])))
         return out
 
     def _reset(self):
         try:
             self._connection.reset()
-        except AnsibleError as wrong:
-            raise Unheard(to_text(wrong)) from wrong
+        except AnsibleError as error:
+            raise NoResponse(to_text(error)) from error
 
 
 def _interpreter(script):
@@ -186,7 +186,7 @@ def _interpreter(script):
 def _arguments(options):
     """Return the arguments of a script: ``--dry-run`` first, options as single words, then its own."""
     words = ["--dry-run"] if options["mode"] == "dry-run" else []
-    exclude = sorted(set(options["exclude"]) | {one["name"] for one in options["holds"]})
+    exclude = sorted(set(options["exclude"]) | {hold["name"] for hold in options["holds"]})
     for name, names in (("exclude", exclude), ("only", options["only"])):
         if names:
             words.append("--%s=%s" % (name, ",".join(names)))
@@ -197,5 +197,5 @@ def _arguments(options):
     words.append("--lock-timeout=%d" % options["lock_timeout_seconds"])
     try:
         return words + shlex.split(options["script_args"])
-    except ValueError as wrong:
-        raise AnsibleActionFail("script_args cannot be split into words: %s" % wrong) from wrong
+    except ValueError as error:
+        raise AnsibleActionFail("script_args cannot be split into words: %s" % error) from error

@@ -97,12 +97,12 @@ class CallbackModule(CallbackBase):
     def __init__(self, display=None, options=None):
         """Begin with nothing."""
         super().__init__(display=display, options=options)
-        self._playing, self._play, self._key, self._counted = None, "", "", {}
+        self._recorder, self._play, self._key, self._counted = None, "", "", {}
 
     def v2_playbook_on_start(self, playbook):
         """Begin to gather."""
         name = os.path.basename(getattr(playbook, "_file_name", "") or "")
-        self._playing = Play(name, bool(context.CLIARGS.get("check")), __version__, time.time)
+        self._recorder = Play(name, bool(context.CLIARGS.get("check")), __version__, time.time)
         self._key = str(uuid.uuid4())
 
     def v2_playbook_on_play_start(self, play):
@@ -111,52 +111,52 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_on_start(self, host, task):
         """Note when a host begins a task."""
-        if self._playing:
-            self._playing.start(host.get_name(), task._uuid)
+        if self._recorder:
+            self._recorder.start(host.get_name(), task._uuid)
 
     def v2_runner_on_ok(self, result):
         """Keep what changed."""
-        self._note(result, "changed" if result.is_changed() else "")
+        self._record(result, "changed" if result.is_changed() else "")
 
     def v2_runner_on_failed(self, result, ignore_errors=False):
         """Keep what failed."""
-        self._note(result, "ignored" if ignore_errors else "failed")
+        self._record(result, "ignored" if ignore_errors else "failed")
 
     def v2_runner_on_unreachable(self, result):
         """Keep what could not be reached."""
-        self._note(result, "unreachable")
+        self._record(result, "unreachable")
 
     def v2_runner_on_skipped(self, result):
         """Count the time."""
-        self._note(result, "")
+        self._record(result, "")
 
     def v2_playbook_on_stats(self, stats):
         """Send the report, unless nothing was played."""
         recap = {host: stats.summarize(host) for host in stats.processed}
-        playing, self._playing = self._playing, None
-        if playing is None:
+        recorder, self._recorder = self._recorder, None
+        if recorder is None:
             return
-        body, self._counted = playing.report(since(recap, self._counted)), recap
+        body, self._counted = recorder.report(since(recap, self._counted)), recap
         if self.get_option("team_id"):
             body["team_id"] = self.get_option("team_id")
         try:
             plane = control_plane({name: self.get_option(name) for name in CONNECTION})
             plane.ask("report play", body=body, key=self._key)
-        except ControlPlaneError as wrong:
-            self._display.warning("This play was not reported to the control plane. %s" % wrong)
+        except ControlPlaneError as error:
+            self._display.warning("This play was not reported to the control plane. %s" % error)
 
-    def _note(self, result, state):
-        if not self._playing:
+    def _record(self, result, state):
+        if not self._recorder:
             return
         host, task = result.host.get_name(), result.task
-        seconds = self._playing.end(host, task._uuid)
+        seconds = self._recorder.end(host, task._uuid)
         if not state:
             return
         task_result = result.result
         hidden = is_hidden(task_result) or task.no_log is True
         message = message_of(task_result) if state != "changed" and not hidden else ""
         diff = self._diff(task_result) if state == "changed" and not hidden else ""
-        self._playing.record(
+        self._recorder.record(
             state,
             host,
             task.get_name().strip(),
@@ -169,5 +169,5 @@ class CallbackModule(CallbackBase):
         )
 
     def _diff(self, task_result):
-        found = diffs_of(task_result) if self.get_option("report_diff") else []
-        return self._get_diff(found) if found else ""
+        diffs = diffs_of(task_result) if self.get_option("report_diff") else []
+        return self._get_diff(diffs) if diffs else ""

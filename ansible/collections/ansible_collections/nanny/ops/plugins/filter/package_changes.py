@@ -15,21 +15,21 @@ def package_changes(orders, security=None, action=None, names=None):
         orders = [orders]
     if not isinstance(orders, (list, tuple)):
         raise AnsibleFilterError("nanny.ops.package_changes takes an order, a result of a task, or a list of them")
-    found = [change for order in orders for change in _of(order)]
-    return [one for one in found if _fits(one, security, action, names)]
+    changes = [change for order in orders for change in _changes_of(order)]
+    return [item for item in changes if _matches(item, security, action, names)]
 
 
-def _of(order):
+def _changes_of(order):
     if not isinstance(order, Mapping):
         raise AnsibleFilterError("nanny.ops.package_changes cannot read '%s' as an order" % (order,))
     if "results" in order:  # a task with a loop
-        return [change for one in order["results"] for change in _of(one)]
+        return [change for item in order["results"] for change in _changes_of(item)]
     order = order.get("operation", order) or {}
     where = {"target": order.get("target"), "agent_id": order.get("agent_id"), "operation_id": order.get("id")}
-    return [{**one, **where} for one in order.get("package_list") or []]
+    return [{**item, **where} for item in order.get("package_list") or []]
 
 
-def _fits(change, security, action, names):
+def _matches(change, security, action, names):
     return (
         (security is None or bool(change.get("security")) == security)
         and action in (None, change.get("action"))

@@ -90,15 +90,15 @@ PAGE = 2000
 LOCAL = ("localhost", "127.0.0.1", "::1")
 #: What every machine may be called. Machines choose their own names, and ssh takes one that begins with a dash for
 #: an option, such as a command to run on the controller.
-PLAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\Z")
+SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\Z")
 #: Without an address Ansible would look for a machine of the host's name, which may be somebody else's. These arguments
 #: come before all others, and replace ControlPersist, with which ssh hides what a ProxyCommand says.
-NO_WAY = {
+UNREACHABLE_VARS = {
     "ansible_ssh_args": (
         "-o ProxyCommand='sh -c \"echo This host has an address for documentation, so nothing connects to it. >&2\"'"
     )
 }
-FOREIGN = re.compile(r"[^A-Za-z0-9._-]")
+UNSAFE_CHARACTERS = re.compile(r"[^A-Za-z0-9._-]")
 CONNECTION = ("url", "token", "ca_file", "validate_certs", "request_timeout", "request_tries")
 
 
@@ -118,9 +118,9 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
         rows = self._rows(self.get_cache_key(path), cache)
         kinds, templates = set(self.get_option("kinds")), self.get_option("templates")
         wanted = [row for row in rows if row["kind"] in kinds and (templates or not row["template"])]
-        how = _How(self)
-        for name, row in named(wanted):
-            self._add(name, row, how)
+        options = _Options(self)
+        for name, row in unique_names(wanted):
+            self._add(name, row, options)
 
     def _rows(self, key, cache):
         cached = self.get_option("cache")
@@ -128,8 +128,8 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
             return self._cache[key]
         try:
             rows = control_plane({name: self._option(name) for name in CONNECTION}).every("hosts", page=PAGE)
-        except ControlPlaneError as wrong:
-            raise AnsibleParserError(str(wrong)) from wrong
+        except ControlPlaneError as error:
+            raise AnsibleParserError(str(error)) from error
         if cached:
             self._cache[key] = rows
         return rows
@@ -140,32 +140,32 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
             return self.templar.template(value)
         return value
 
-    def _add(self, name, row, how):
+    def _add(self, name, row, options):
         inventory = self.inventory
         inventory.add_host(name)
-        if not how.facts:
+        if not options.facts:
             row = {key: value for key, value in row.items() if key != "facts"}
         inventory.set_variable(name, "nanny", row)
-        for key, value in connection(row, how.connection).items():
+        for key, value in connection(row, options.connection).items():
             inventory.set_variable(name, key, value)
-        for word in group_words(row):
-            inventory.add_child(how.groups.get(word) or self._group(word, how), name)
-        if how.constructs:
-            self._construct(name, row, how)
+        for word in group_names(row):
+            inventory.add_child(options.groups.get(word) or self._group(word, options), name)
+        if options.constructs:
+            self._construct(name, row, options)
 
-    def _group(self, word, how):
+    def _group(self, word, options):
         """Add the group of a word, whose name is looked at once: most words come again with each host."""
-        how.groups[word] = self.inventory.add_group(self._sanitize_group_name(how.prefix + word))
-        return how.groups[word]
+        options.groups[word] = self.inventory.add_group(self._sanitize_group_name(options.prefix + word))
+        return options.groups[word]
 
-    def _construct(self, name, row, how):
+    def _construct(self, name, row, options):
         known = {"nanny": row, "inventory_hostname": name}
-        self._set_composite_vars(how.compose, known, name, strict=how.strict)
-        self._add_host_to_composed_groups(how.composed, known, name, strict=how.strict)
-        self._add_host_to_keyed_groups(how.keyed, known, name, strict=how.strict)
+        self._set_composite_vars(options.compose, known, name, strict=options.strict)
+        self._add_host_to_composed_groups(options.composed, known, name, strict=options.strict)
+        self._add_host_to_keyed_groups(options.keyed, known, name, strict=options.strict)
 
 
-class _How:
+class _Options:
     """The options that are looked at for each host, read once; and the groups that there are, by their word."""
 
     def __init__(self, plugin):
@@ -177,20 +177,20 @@ class _How:
         self.groups = {}
 
 
-def connection(row, how):
+def connection(row, method):
     """Return the variables by which Ansible connects to a host, or is kept from it."""
-    if row.get("unreachable_reason") and how != "none":
-        return NO_WAY
-    if how == "proxmox_pct_remote" and row["kind"] == "lxc":
+    if row.get("unreachable_reason") and method != "none":
+        return UNREACHABLE_VARS
+    if method == "proxmox_pct_remote" and row["kind"] == "lxc":
         return {
             "ansible_connection": "community.proxmox.proxmox_pct_remote",
             "ansible_host": row["node"],
             "proxmox_vmid": row["vmid"],
         }
-    return {"ansible_host": row["address"]} if how != "none" and row["address"] else {}
+    return {"ansible_host": row["address"]} if method != "none" and row["address"] else {}
 
 
-def named(rows):
+def unique_names(rows):
     """Yield each row with a name of its own.
 
     What shares its name, is called as the controller, or has no plain name, gets its number.
@@ -201,8 +201,8 @@ def named(rows):
     for row in rows:
         name, is_host = row["name"], row["kind"] == "host"
         shared = hosts[name] > 1 if is_host else name in hosts or guests[name] > 1
-        if shared or not PLAIN.match(name) or name in LOCAL:
-            word = FOREIGN.sub("_", name).lstrip("._-") or row["kind"]
+        if shared or not SAFE_NAME.match(name) or name in LOCAL:
+            word = UNSAFE_CHARACTERS.sub("_", name).lstrip("._-") or row["kind"]
             name = "%s-%s" % (word, row["agent_id"] if is_host else row["vmid"])
         if name in taken:  # the same name and number in two clusters
             name = "%s-%s" % (name, row["guest_id"])
@@ -210,7 +210,7 @@ def named(rows):
         yield name, row
 
 
-def group_words(row):
+def group_names(row):
     """Return the names of the groups of a host, without their prefix."""
     words = ["hosts" if row["kind"] == "host" else row["kind"]]
     singles = ("node", "cluster", "pool", "os", "status", "upkeep")

@@ -66,10 +66,10 @@ class LookupModule(LookupBase):
         try:
             plane = control_plane({name: self.get_option(name) for name in CONNECTION})
             ids = list(terms) or self._newest(plane)
-            return [plane.ask("patch", operation_id=one) for one in ids]
-        except ControlPlaneError as wrong:
-            raise AnsibleLookupError(str(wrong)) from wrong
+            return [plane.ask("patch", operation_id=operation_id) for operation_id in ids]
+        except ControlPlaneError as error:
+            raise AnsibleLookupError(str(error)) from error
 
     def _newest(self, plane):
         filters = {name: self.get_option(name) for name in FILTERS}
-        return [one["id"] for one in plane.every("patches", most=1, **filters)]
+        return [row["id"] for row in plane.every("patches", most=1, **filters)]

@@ -5,28 +5,28 @@
 from __future__ import annotations
 
 #: What a diff shows of an account.
-SHOWN = ("email", "name", "is_admin", "roles", "disabled")
+DIFF_FIELDS = ("email", "name", "is_admin", "roles", "disabled")
 
 
 def account_of(plane, email):
     """Return the account of an address, or None."""
-    found = plane.every("users", email=email.strip())
-    return found[0] if found else None
+    users = plane.every("users", email=email.strip())
+    return users[0] if users else None
 
 
-def outline(account):
+def to_diff(account):
     """Return what a diff shows of an account."""
-    return {name: account[name] for name in SHOWN}
+    return {name: account[name] for name in DIFF_FIELDS}
 
 
-def wanted_of(options, account):
+def plan_changes(options, account):
     """Return what must be asked for, so that an account is as the options say, and what a diff then shows."""
-    body, after = {}, outline(account)
+    body, after = {}, to_diff(account)
     for name in ("name", "disabled"):
         if options[name] not in (None, account[name]):
             body[name] = after[name] = options[name]
     role, team = options["role"], _id_of(account, options["team_id"] or "")
-    if role and not _has(account, role, team):
+    if role and not _has_role(account, role, team):
         body.update({"role": role, "team_id": team} if team else {"role": role})
         after["is_admin"] = role == "admin" and not team
         after["roles"] = {team or _only(account): role}
@@ -38,7 +38,7 @@ def _id_of(account, team):
     return {name: key for key, name in account.get("team_names", {}).items()}.get(team, team)
 
 
-def _has(account, role, team):
+def _has_role(account, role, team):
     if account["is_admin"] or (role == "admin" and not team):
         return account["is_admin"] and role == "admin" and not team
     return account["roles"].get(team) == role if team else set(account["roles"].values()) == {role}

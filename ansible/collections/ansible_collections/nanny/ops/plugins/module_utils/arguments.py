@@ -28,5 +28,5 @@ def run(work, spec, check=True, **rules):
     module = AnsibleModule(argument_spec={**connection_spec(), **spec}, supports_check_mode=check, **rules)
     try:
         module.exit_json(**work(module, control_plane(module.params)))
-    except ControlPlaneError as wrong:
-        module.fail_json(msg=str(wrong), **wrong.to_result())
+    except ControlPlaneError as error:
+        module.fail_json(msg=str(error), **error.to_result())

@@ -22,11 +22,11 @@ from ansible_collections.nanny.ops.plugins.module_utils import text
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS
 
 #: Statuses of answers that may be other ones later.
-PASSING = frozenset({408, 425, 429, 500, 502, 503, 504})
+TRANSIENT = frozenset({408, 425, 429, 500, 502, 503, 504})
 #: Those that say that nothing was done, so that even what must not be done twice may be asked again.
-UNTOUCHED = frozenset({425, 429, 503})
+NOT_PROCESSED = frozenset({425, 429, 503})
 #: Seconds of the first pause between two tries, doubled each time, and of the longest.
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 32.0
+FIRST_PAUSE, MAX_PAUSE = 1.0, 32.0
 #: Bytes of an answer that are read.
 CAP = 64 * 1024 * 1024
 #: Rows that a list gives at once.
@@ -73,10 +73,10 @@ class Opener:
     def __call__(self, url, method, **options):
         """Return an answer to read. Raises OSError, HTTPError and URLError."""
         if self._context is None:
-            self._context = self._trust(url.startswith("https:"))
+            self._context = self._make_context(url.startswith("https:"))
         return Request().open(method, url, context=self._context, **options)
 
-    def _trust(self, is_encrypted):
+    def _make_context(self, is_encrypted):
         if is_encrypted:
             with text.readable(self._ca_file) as ca_file:
                 return make_context(cafile=ca_file, validate_certs=self._validate_certs)
@@ -103,7 +103,7 @@ class ControlPlane:
 
         Raises ControlPlaneError for an address over which a token must not travel.
         """
-        self.url = _checked(url)
+        self.url = _check_url(url)
         self._token, self._timeout, self._tries = token, timeout, tries
         self._transport = transport or Opener(ca_file, validate_certs)
         self._sleep, self._jitter, self.clock = sleep, jitter, clock
@@ -114,7 +114,7 @@ class ControlPlane:
         ``key`` is an Idempotency-Key. ``repeat`` says whether twice is as good as once, so that a call whose answer was
         lost is made again; by default that holds for what has a key and what only asks.
         """
-        return self._decoded(self._call(name, body, query, key, repeat, places))
+        return self._decode(self._call(name, body, query, key, repeat, places))
 
     def text(self, name, query=None, **places):
         """Do the same where the answer is plain text."""
@@ -128,11 +128,11 @@ class ControlPlane:
         rows, total = [], 1
         while len(rows) < (total if most is None else min(most, total)):
             limit = page if most is None else min(page, most - len(rows))
-            found = self.ask(listing, query=dict(query, limit=limit, offset=len(rows)), **(places or {}))
-            if not found["items"]:
+            body = self.ask(listing, query=dict(query, limit=limit, offset=len(rows)), **(places or {}))
+            if not body["items"]:
                 break
-            rows += found["items"]
-            total = found["total"]
+            rows += body["items"]
+            total = body["total"]
         return rows
 
     def _call(self, name, body, query, key, repeat, places):
@@ -155,21 +155,21 @@ class ControlPlane:
             sent["Content-Type"] = "application/json"
         for tried in range(1, self._tries + 1):
             try:
-                return self._once(method, url, data, sent)
+                return self._send_once(method, url, data, sent)
             except HTTPError as refused:
-                wrong, again, after = (
+                error, again, after = (
                     _refusal(method, path, refused),
                     _may_repeat(refused.code, repeat),
-                    _after(refused),
+                    _retry_after(refused),
                 )
             except (URLError, OSError, ValueError) as broken:
-                wrong, again, after = self._unreachable(broken), repeat or _never_arrived(broken), None
+                error, again, after = self._unreachable(broken), repeat or _never_sent(broken), None
             if not again or tried == self._tries:
-                raise wrong
+                raise error
             self._sleep(_pause(tried, after, self._jitter()))
         raise ControlPlaneError("'tries' must be at least 1.")
 
-    def _once(self, method, url, data, headers):
+    def _send_once(self, method, url, data, headers):
         answer = self._transport(
             url,
             data=data,
@@ -180,18 +180,18 @@ class ControlPlane:
             use_proxy=not _is_loopback(self.url),
             http_agent="nanny.ops",
         )
-        found = answer.read(CAP + 1)
-        if len(found) > CAP:
+        content = answer.read(CAP + 1)
+        if len(content) > CAP:
             raise ValueError("the answer has more than %d bytes" % CAP)
-        return found
+        return content
 
-    def _decoded(self, raw):
+    def _decode(self, raw):
         try:
             return json.loads(raw) if raw else {}
-        except ValueError as wrong:
+        except ValueError as error:
             raise ControlPlaneError(
                 "%s answers with something that is not JSON. Is this a control plane of nanny-ops?" % self.url
-            ) from wrong
+            ) from error
 
     def _unreachable(self, broken):
         reason = getattr(broken, "reason", None) or broken
@@ -222,7 +222,7 @@ def segment(word):
     return quote(str(word), safe="")
 
 
-def _checked(url):
+def _check_url(url):
     if not url:
         raise ControlPlaneError("Say where the control plane is: with 'url' or in NANNY_OPS_URL.")
     parts = urlsplit(url)
@@ -240,23 +240,23 @@ def _is_loopback(url):
 
 
 def _query(query):
-    given = {name: _word(value) for name, value in (query or {}).items() if value is not None}
+    given = {name: _query_value(value) for name, value in (query or {}).items() if value is not None}
     return "?" + urlencode(given) if given else ""
 
 
-def _word(value):
+def _query_value(value):
     return ("true" if value else "false") if isinstance(value, bool) else value
 
 
 def _may_repeat(status, repeat):
-    return status in (PASSING if repeat else UNTOUCHED)
+    return status in (TRANSIENT if repeat else NOT_PROCESSED)
 
 
-def _never_arrived(broken):
+def _never_sent(broken):
     return isinstance(getattr(broken, "reason", broken), ConnectionRefusedError)
 
 
-def _after(refused):
+def _retry_after(refused):
     """Return the seconds that Retry-After asks to wait: a number, or a date that counts from the answer's own."""
     headers = refused.headers or {}
     after = headers.get("Retry-After", "")
@@ -275,8 +275,8 @@ def _instant(date):
 
 def _pause(tried, after, jitter):
     if after is not None:
-        return min(LONGEST_PAUSE, after) + jitter
-    return min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (tried - 1)) * (0.5 + jitter / 2)
+        return min(MAX_PAUSE, after) + jitter
+    return min(MAX_PAUSE, FIRST_PAUSE * 2 ** (tried - 1)) * (0.5 + jitter / 2)
 
 
 def _refusal(method, path, refused):

@@ -31,7 +31,7 @@ def owner_of(pid, run="", proc="/proc"):
     return {"boot": _boot(proc), "namespace": _namespace(proc), "pid": pid, "start": _start(pid, proc), "run": run}
 
 
-def runs(owner, proc="/proc"):
+def is_running(owner, proc="/proc"):
     """Check if anything of a playbook still runs; one of another boot or namespace of processes counts as gone."""
     if owner.get("boot") != _boot(proc) or owner.get("namespace") != _namespace(proc):
         return False
@@ -50,37 +50,37 @@ class Ledger:
         self.key, self._directory = key, directory
         self._path = os.path.join(directory, key + ".json")
 
-    def take(self, owner):
+    def claim(self, owner):
         """Take the work; return ``new``, ``resumed`` for what was begun and left, ``mine``, ``busy`` or ``done``."""
         os.makedirs(self._directory, mode=0o700, exist_ok=True)
-        with self._alone():
-            found = self._read()
-            if found.get("state") == "done":
+        with self._locked():
+            entry = self._read()
+            if entry.get("state") == "done":
                 return "done"
-            before = found.get("owner") or {}
+            before = entry.get("owner") or {}
             if before == owner:
                 return "mine"
-            if before and runs(before):
+            if before and is_running(before):
                 return "busy"
             self._write({"state": "begun", "owner": owner})
-            return "resumed" if found else "new"
+            return "resumed" if entry else "new"
 
     def finish(self):
         """Note that the work is done; return whether that is new. Raises LedgerError where nobody has begun it."""
         if not os.path.isdir(self._directory):
             raise LedgerError("nobody has begun %s" % self.key)
-        with self._alone():
-            found = self._read()
-            if not found:
+        with self._locked():
+            entry = self._read()
+            if not entry:
                 raise LedgerError("nobody has begun %s" % self.key)
             self._write({"state": "done"})
-            return found["state"] != "done"
+            return entry["state"] != "done"
 
     def is_done(self):
         """Return whether the work is done."""
         return self._read().get("state") == "done"
 
-    def forget(self, days):
+    def prune(self, days):
         """Remove what was done longer ago."""
         oldest = time.time() - days * DAY
         for entry in os.scandir(self._directory):
@@ -88,7 +88,7 @@ class Ledger:
                 os.unlink(entry.path)
 
     @contextlib.contextmanager
-    def _alone(self):
+    def _locked(self):
         """Keep everybody else out for a moment; the kernel ends that with the process."""
         with open(os.path.join(self._directory, ".lock"), "ab") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)

@@ -16,11 +16,11 @@ def agent_of(plane, agent_id, hostname):
     if agent_id:
         return plane.ask("agent", agent_id=agent_id)
     known = plane.every("agents", hostname=hostname)
-    trusted = [one for one in known if one["status"] != "revoked"] or known[:1]
+    trusted = [agent for agent in known if agent["status"] != "revoked"] or known[:1]
     if not trusted:
         raise ControlPlaneError("There is no agent on a host '%s' in the teams of this token." % hostname)
     if len(trusted) > 1:
-        ids = ", ".join(sorted(one["agent_id"] for one in trusted))
+        ids = ", ".join(sorted(agent["agent_id"] for agent in trusted))
         raise ControlPlaneError("Several agents are on hosts named '%s': say which by its id: %s." % (hostname, ids))
     return trusted[0]
 
@@ -40,12 +40,12 @@ def wait(ask, is_over, timeout, clock, sleep, interval=2.0, longest=15.0):
     The pauses grow from ``interval`` to ``longest`` seconds, so that what is quick is heard of soon.
     """
     until, pause = clock() + timeout, interval
-    found = ask()
-    while not is_over(found) and clock() < until:
+    result = ask()
+    while not is_over(result) and clock() < until:
         sleep(min(pause, max(0.0, until - clock())))
         pause = min(longest, pause * 1.3)
-        found = ask()
-    return found
+        result = ask()
+    return result
 
 
 def has_ended(operation):
@@ -55,7 +55,7 @@ def has_ended(operation):
 
 def lines(packages, version):
     """Return packages as lines of a diff, with the version under the key ``version``."""
-    rows = sorted((one["name"], one.get(version) or "") for one in packages or [])
+    rows = sorted((package["name"], package.get(version) or "") for package in packages or [])
     return "".join("%s %s\n" % row for row in rows if row[1])
 
 

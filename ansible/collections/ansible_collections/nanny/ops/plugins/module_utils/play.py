@@ -8,9 +8,9 @@ from datetime import datetime, timezone
 
 #: Hosts and tasks reported, and so many more tasks that did not succeed; letters of a message, of a diff, and of
 #: all of them together.
-MOST_HOSTS, MOST_TASKS, RESERVE = 5000, 1500, 500
-MESSAGE, DIFF, ALL = 1000, 8000, 1000000
-NAME = 255
+MAX_HOSTS, MAX_TASKS, RESERVE = 5000, 1500, 500
+MAX_MESSAGE, MAX_DIFF, MAX_CHARACTERS = 1000, 8000, 1000000
+MAX_NAME = 255
 COUNTED = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ignored")
 
 
@@ -20,8 +20,8 @@ class Play:
     def __init__(self, playbook, check, version, clock):
         """Begin; ``clock`` returns seconds since 1970."""
         self._playbook, self._check, self._version, self._clock = playbook, check, version, clock
-        self._began = clock()
-        self._tasks, self._left_out, self._letters = [], 0, 0
+        self._start_time = clock()
+        self._tasks, self._left_out, self._characters = [], 0, 0
         self._running, self._seconds = {}, {}
 
     def start(self, host, task_id):
@@ -37,36 +37,36 @@ class Play:
 
     def record(self, state, host, task, play, action, seconds, hidden=False, message="", diff=""):
         """Keep what changed or did not succeed, as long as there is room; of what is hidden, its name."""
-        if len(self._tasks) >= MOST_TASKS + (0 if state == "changed" else RESERVE):
+        if len(self._tasks) >= MAX_TASKS + (0 if state == "changed" else RESERVE):
             self._left_out += 1
             return
         task_entry = {
-            "host": host[:NAME],
-            "task": task[:NAME],
+            "host": host[:MAX_NAME],
+            "task": task[:MAX_NAME],
             "state": state,
-            "play": play[:NAME],
-            "action": action[:NAME],
+            "play": play[:MAX_NAME],
+            "action": action[:MAX_NAME],
             "seconds": seconds,
             "hidden": hidden,
-            "message": "" if hidden else self._bounded(message, MESSAGE),
-            "diff": "" if hidden else self._bounded(diff, DIFF),
+            "message": "" if hidden else self._bounded(message, MAX_MESSAGE),
+            "diff": "" if hidden else self._bounded(diff, MAX_DIFF),
         }
         self._tasks.append(task_entry)
 
     def report(self, recap):
         """Return what is sent; ``recap`` maps a host to its counts, as Ansible gives them."""
-        shown = sorted(recap)[:MOST_HOSTS]
+        names = sorted(recap)[:MAX_HOSTS]
         hosts = {
-            host[:NAME]: dict(
+            host[:MAX_NAME]: dict(
                 {name: recap[host].get(name, 0) for name in COUNTED}, seconds=round(self._seconds.get(host, 0.0), 3)
             )
-            for host in shown
+            for host in names
         }
         return {
-            "playbook": (self._playbook or "unknown")[:NAME],
+            "playbook": (self._playbook or "unknown")[:MAX_NAME],
             "check": self._check,
-            "started_at": _stamp(self._began),
-            "ended_at": _stamp(max(self._began, self._clock())),
+            "started_at": _stamp(self._start_time),
+            "ended_at": _stamp(max(self._start_time, self._clock())),
             "hosts": hosts,
             "tasks": self._tasks,
             "left_out": self._left_out,
@@ -74,8 +74,8 @@ class Play:
         }
 
     def _bounded(self, text, most):
-        cut = text[: min(most, ALL - self._letters)]
-        self._letters += len(cut)
+        cut = text[: min(most, MAX_CHARACTERS - self._characters)]
+        self._characters += len(cut)
         return cut
 
 
@@ -92,19 +92,19 @@ def since(recap, before):
 
 def message_of(result):
     """Return why a task did not succeed: its own word, of a loop that of the first item which failed."""
-    for one in _items(result):
-        if isinstance(one, dict) and (one.get("failed") or one.get("unreachable")):
-            return str(one.get("msg") or "")
+    for item in _items(result):
+        if isinstance(item, dict) and (item.get("failed") or item.get("unreachable")):
+            return str(item.get("msg") or "")
     return str(result.get("msg") or "")
 
 
 def diffs_of(result):
     """Return the differences that a task reports, of a loop those of each item that is not hidden."""
-    found = []
-    for one in _items(result) or [result]:
-        diff = one.get("diff") if isinstance(one, dict) and not is_hidden(one) else None
-        found += diff if isinstance(diff, list) else [diff] if diff else []
-    return [one for one in found if isinstance(one, dict)]
+    diffs = []
+    for item in _items(result) or [result]:
+        diff = item.get("diff") if isinstance(item, dict) and not is_hidden(item) else None
+        diffs += diff if isinstance(diff, list) else [diff] if diff else []
+    return [item for item in diffs if isinstance(item, dict)]
 
 
 def is_hidden(result):
@@ -113,8 +113,8 @@ def is_hidden(result):
 
 
 def _items(result):
-    found = result.get("results")
-    return found if isinstance(found, list) else []
+    items = result.get("results")
+    return items if isinstance(items, list) else []
 
 
 def _stamp(seconds):

@@ -12,7 +12,7 @@ import traceback
 from urllib.parse import urlsplit
 
 from ansible_collections.nanny.ops.plugins.module_utils import text
-from ansible_collections.nanny.ops.plugins.module_utils.pve_access import Found
+from ansible_collections.nanny.ops.plugins.module_utils.pve_access import CurrentAccess
 
 try:
     import requests
@@ -48,7 +48,7 @@ class Refused(PveError):
         self.status = status
 
 
-class _Checked(HTTPAdapter):
+class _VerifyingAdapter(HTTPAdapter):
     """Checks a certificate as curl does, or by its SHA-256 in hex alone.
 
     Python 3.13 is stricter than OpenSSL by default, and CAs that Proxmox VE made before April 2026 have no keyUsage.
@@ -82,15 +82,15 @@ class _Session:
     """
 
     def __init__(self, host, port, verify):
-        known = _listed(verify) if isinstance(verify, str) else []
-        shown = _shown(host, port) if known else None
-        fingerprint = hashlib.sha256(shown).hexdigest() if shown in known else None
+        known = _read_certificates(verify) if isinstance(verify, str) else []
+        certificate = _server_certificate(host, port) if known else None
+        fingerprint = hashlib.sha256(certificate).hexdigest() if certificate in known else None
         self.headers = {"Accept": "application/json"}
         self._verify = False if fingerprint else verify
         self._session = requests.Session()
         self._session.auth = self._sign
         if verify:
-            self._session.mount("https://", _Checked(fingerprint))
+            self._session.mount("https://", _VerifyingAdapter(fingerprint))
 
     def request(self, method, url, data=None, params=None):
         """Send one request."""
@@ -135,37 +135,37 @@ class Pve:
 
     def ask(self, method, path, /, **given):
         """Return the data of a call."""
-        return self._asked(method.upper(), path, lambda: getattr(self._api(path), method)(**given))
+        return self._translate_errors(method.upper(), path, lambda: getattr(self._api(path), method)(**given))
 
     def release(self):
         """Return the release, such as 9.2."""
         return str(self.ask("get", "version")["release"])
 
-    def look(self, user, token, roles):
+    def read_access(self, user, token, roles):
         """Return what there is of a user, its token and roles."""
-        listed = {row["roleid"]: _words(row.get("privs")) for row in self.ask("get", "access/roles")}
-        there = any(row["userid"] == user for row in self.ask("get", "access/users"))
-        found = self.ask("get", "access/users/%s" % user) if there else None
-        tokens = dict((found or {}).get("tokens") or {})
-        whose = (user, "%s!%s" % (user, token))
+        listed = {row["roleid"]: _split_list(row.get("privs")) for row in self.ask("get", "access/roles")}
+        exists = any(row["userid"] == user for row in self.ask("get", "access/users"))
+        account = self.ask("get", "access/users/%s" % user) if exists else None
+        tokens = dict((account or {}).get("tokens") or {})
+        principals = (user, "%s!%s" % (user, token))
         rows = [
             (row["path"], row["roleid"], int(row.get("propagate", 1)), row["ugid"])
             for row in self.ask("get", "access/acl")
-            if row["ugid"] in whose and row["type"] in ("user", "token")
+            if row["ugid"] in principals and row["type"] in ("user", "token")
         ]
-        return Found(
+        return CurrentAccess(
             {name: listed.get(name) for name in roles},
-            found,
+            account,
             tokens.pop(token, None),
             sorted(rows),
             sorted(tokens),
         )
 
-    def _asked(self, method, path, ask):
+    def _translate_errors(self, method, path, ask):
         try:
             return ask()
         except ResourceException as refused:
-            raise Refused(_sentence(method, path, refused), refused.status_code) from None
+            raise Refused(_error_message(method, path, refused), refused.status_code) from None
         except requests.exceptions.SSLError as broken:
             hint = "Its certificate is not trusted: give its own or that of the cluster's CA, /etc/pve/pve-root-ca.pem."
             raise PveError("No answer from %s: %s. %s" % (self.url, _cause(broken), hint)) from None
@@ -173,19 +173,21 @@ class Pve:
             raise PveError("No answer from %s: %s." % (self.url, _cause(broken))) from None
 
 
-def _listed(file):
+def _read_certificates(file):
     """Return the certificates of a file."""
     try:
         with open(file, "rb") as opened:
-            found = [ssl.PEM_cert_to_DER_cert(one) for one in PEM.findall(text.decode(text.pem(opened.read())))]
+            certificates = [
+                ssl.PEM_cert_to_DER_cert(block) for block in PEM.findall(text.decode(text.pem(opened.read())))
+            ]
     except (OSError, ValueError) as broken:
         raise PveError("The certificates in %s cannot be read: %s." % (file, broken)) from None
-    if not found:
+    if not certificates:
         raise PveError("There is no certificate in PEM in %s." % file)
-    return found
+    return certificates
 
 
-def _shown(host, port):
+def _server_certificate(host, port):
     """Return the certificate that a server shows to anybody, None where it does not answer."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -196,16 +198,18 @@ def _shown(host, port):
         return None
 
 
-def _words(text):
-    return [one for one in (text or "").split(",") if one]
+def _split_list(text):
+    return [word for word in (text or "").split(",") if word]
 
 
 def _cause(broken):
     return getattr(broken.args[0], "reason", broken) if broken.args else broken
 
 
-def _sentence(method, path, refused):
-    wrong = "; ".join("%s: %s" % pair for pair in sorted((refused.errors or {}).items()) if refused.status_code == 400)
-    said = str(refused.content).strip()
-    parts = ["%s /%s: %d %s" % (method, path, refused.status_code, said + ("" if said[-1:] in ".!?" else "."))]
-    return " ".join(part for part in [*parts, wrong, ADVICE.get(refused.status_code, "")] if part)
+def _error_message(method, path, refused):
+    details = "; ".join(
+        "%s: %s" % pair for pair in sorted((refused.errors or {}).items()) if refused.status_code == 400
+    )
+    content = str(refused.content).strip()
+    parts = ["%s /%s: %d %s" % (method, path, refused.status_code, content + ("" if content[-1:] in ".!?" else "."))]
+    return " ".join(part for part in [*parts, details, ADVICE.get(refused.status_code, "")] if part)

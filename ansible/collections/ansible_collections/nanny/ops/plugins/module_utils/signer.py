@@ -33,8 +33,8 @@ class Signer:
         try:
             with open(path, "rb") as file:
                 key = serialization.load_pem_private_key(text.pem(file.read()), None)
-        except (OSError, ValueError, TypeError) as wrong:
-            raise ControlPlaneError("'%s' cannot be read as a private key: %s" % (path, wrong)) from wrong
+        except (OSError, ValueError, TypeError) as error:
+            raise ControlPlaneError("'%s' cannot be read as a private key: %s" % (path, error)) from error
         if not isinstance(key, Ed25519PrivateKey):
             raise ControlPlaneError("'%s' is not an Ed25519 key; 'nanny-ops script keygen' makes one." % path)
         self._key = key

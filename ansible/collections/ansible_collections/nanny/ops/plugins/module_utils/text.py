@@ -27,9 +27,9 @@ def decode(content):
     encoding = next((name for mark, name in MARKS if content.startswith(mark)), "utf-8")
     try:
         return with_lf(content.decode(encoding))
-    except UnicodeDecodeError as wrong:
-        line = wrong.object.count(b"\n", 0, wrong.start) + 1
-        raise ValueError("line %d is not %s; save the file as UTF-8" % (line, wrong.encoding.upper())) from None
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ValueError("line %d is not %s; save the file as UTF-8" % (line, error.encoding.upper())) from None
 
 
 def with_lf(text):

@@ -7,11 +7,11 @@ from __future__ import annotations
 from collections import namedtuple
 
 #: How tokens of one kind are asked for: names of calls, and which settings distinguish them.
-Noun = namedtuple("Noun", ["listed", "make", "revoke", "settings"])
-ENROLLMENT_TOKENS = Noun(
+TokenKind = namedtuple("TokenKind", ["listed", "make", "revoke", "settings"])
+ENROLLMENT_TOKENS = TokenKind(
     "enrollment tokens", "make enrollment token", "revoke enrollment token", ("max_uses", "ranges", "tags")
 )
-TOKENS = Noun("tokens", "make token", "revoke token", ("kind", "scopes", "agent_id"))
+TOKENS = TokenKind("tokens", "make token", "revoke token", ("kind", "scopes", "agent_id"))
 
 
 def ensure(module, plane, noun, wanted):
@@ -20,33 +20,33 @@ def ensure(module, plane, noun, wanted):
     A token that is there with the wanted settings is kept, and its secret cannot be shown again.
     """
     options = module.params
-    there = plane.every(noun.listed, name=options["name"])
-    usable = [one for one in there if one["condition"] == "usable" and _is_meant(one, options)]
+    existing = plane.every(noun.listed, name=options["name"])
+    usable = [token for token in existing if token["condition"] == "usable" and _is_selected(token, options)]
     if options["state"] == "absent":
-        return _told(_revoke(module, plane, noun, usable), usable, [], None)
-    fitting = [one for one in usable if _settings(one, noun) == _settings(wanted, noun)]
+        return _to_result(_revoke(module, plane, noun, usable), usable, [], None)
+    fitting = [token for token in usable if _settings(token, noun) == _settings(wanted, noun)]
     if fitting and not options["force"]:
         return {"changed": False, "token_info": fitting[0], "secret": None, "revoked": []}
-    made = _make(module, plane, noun, wanted)
+    created = _create(module, plane, noun, wanted)
     _revoke(module, plane, noun, usable)
-    return _told(True, usable, [wanted], made)
+    return _to_result(True, usable, [wanted], created)
 
 
-def _is_meant(token, options):
+def _is_selected(token, options):
     if options.get("token_id"):
         return token["id"] == options["token_id"]
     return token["name"] == options["name"]
 
 
 def _settings(token, noun):
-    found = {}
+    settings = {}
     for name in noun.settings:
         value = token.get(name)
-        found[name] = sorted(value) if isinstance(value, list) else value or None
-    return found
+        settings[name] = sorted(value) if isinstance(value, list) else value or None
+    return settings
 
 
-def _make(module, plane, noun, wanted):
+def _create(module, plane, noun, wanted):
     if module.check_mode:
         return None
     return plane.ask(noun.make, body={name: value for name, value in wanted.items() if value is not None})
@@ -59,15 +59,15 @@ def _revoke(module, plane, noun, tokens):
     return bool(tokens)
 
 
-def _told(changed, before, after, made):
-    shown = {name: value for name, value in (made or {}).items() if name != "token"}
+def _to_result(changed, before, after, created):
+    fields = {name: value for name, value in (created or {}).items() if name != "token"}
     return {
         "changed": changed,
-        "token_info": shown or None,
-        "secret": made["token"] if made else None,
-        "revoked": [one["id"] for one in before],
+        "token_info": fields or None,
+        "secret": created["token"] if created else None,
+        "revoked": [token["id"] for token in before],
         "diff": {
-            "before": {"usable": [one["name"] for one in before]},
-            "after": {"usable": [one["name"] for one in after]},
+            "before": {"usable": [token["name"] for token in before]},
+            "after": {"usable": [token["name"] for token in after]},
         },
     }

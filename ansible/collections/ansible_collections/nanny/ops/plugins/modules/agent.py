@@ -122,7 +122,7 @@ def work(module, plane):
     options = module.params
     agent = agent_of(plane, options["agent_id"], options["hostname"])
     if options["state"] == "moved":
-        return _moved(module, plane, agent)
+        return _move(module, plane, agent)
     revoking = options["state"] == "revoked"
     before = {"status": agent["status"], "resting": bool(agent["resting"])}
     after = dict(before, status="revoked") if revoking else dict(before, resting=False)
@@ -134,7 +134,7 @@ def work(module, plane):
     return {"changed": changed, "agent": agent, "diff": {"before": before, "after": after}}
 
 
-def _moved(module, plane, agent):
+def _move(module, plane, agent):
     """Give the agent to a team."""
     team = plane.ask("team", team_id=module.params["team"])["id"]
     before, after = {"team_id": agent["team_id"]}, {"team_id": team}
@@ -147,8 +147,8 @@ def _moved(module, plane, agent):
 
 def main():
     """Run as a module."""
-    one = [("agent_id", "hostname")]
-    run(work, SPEC, required_one_of=one, mutually_exclusive=one, required_if=[("state", "moved", ["team"])])
+    exclusive = [("agent_id", "hostname")]
+    run(work, SPEC, required_one_of=exclusive, mutually_exclusive=exclusive, required_if=[("state", "moved", ["team"])])
 
 
 if __name__ == "__main__":

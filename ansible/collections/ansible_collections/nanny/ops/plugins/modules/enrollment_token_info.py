@@ -86,8 +86,8 @@ SPEC = {
 def work(module, plane):
     """Return the tokens that are wanted."""
     wanted = module.params["condition"]
-    found = plane.every("enrollment tokens", name=module.params["name"] or None)
-    return {"changed": False, "tokens": [one for one in found if not wanted or one["condition"] == wanted]}
+    tokens = plane.every("enrollment tokens", name=module.params["name"] or None)
+    return {"changed": False, "tokens": [token for token in tokens if not wanted or token["condition"] == wanted]}
 
 
 def main():

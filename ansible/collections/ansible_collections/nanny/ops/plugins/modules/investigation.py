@@ -158,7 +158,7 @@ def _start(module, plane):
     body = body_of(options, INVESTIGATION, agent["agent_id"])
     investigation = plane.ask("investigate", body=body, key=options["idempotency_key"] or str(uuid.uuid4()))
     if options["wait"]:
-        investigation = _completed(module, plane, investigation["id"])
+        investigation = _wait(module, plane, investigation["id"])
         if investigation["outcome"] == "partial":
             module.warn("The diagnosis is partial. %s" % investigation["reason"])
     return {"changed": False, "investigation": investigation}
@@ -179,7 +179,7 @@ def _approve(module, plane, investigation):
     if not module.check_mode:
         action = plane.ask("approve action", repeat=True, investigation_id=investigation["id"], number=str(number))
         if module.params["wait"]:
-            _completed(module, plane, action["check_id"])
+            _wait(module, plane, action["check_id"])
         investigation = _get(plane, investigation["id"])
         action = investigation["actions"][number - 1]
         if action["state"] == "dropped":
@@ -191,13 +191,20 @@ def _get(plane, investigation_id):
     return plane.ask("investigation", investigation_id=investigation_id)
 
 
-def _completed(module, plane, investigation_id):
+def _wait(module, plane, investigation_id):
     timeout = module.params["wait_timeout"]
-    found = wait(lambda: _get(plane, investigation_id), has_ended, timeout, plane.clock, time.sleep)
-    if found["status"] != "completed":
-        reason = found["reason"] if has_ended(found) else "It did not end within %d s, and continues." % timeout
-        module.fail_json(msg="%s has the status %s. %s" % (found["id"], found["status"], reason), investigation=found)
-    return found
+    investigation = wait(lambda: _get(plane, investigation_id), has_ended, timeout, plane.clock, time.sleep)
+    if investigation["status"] != "completed":
+        reason = (
+            investigation["reason"]
+            if has_ended(investigation)
+            else "It did not end within %d s, and continues." % timeout
+        )
+        module.fail_json(
+            msg="%s has the status %s. %s" % (investigation["id"], investigation["status"], reason),
+            investigation=investigation,
+        )
+    return investigation
 
 
 def main():

@@ -74,11 +74,11 @@ def work(module, plane):
     """Return the investigations that match."""
     options = module.params
     if options["investigation_id"]:
-        found = [plane.ask("investigation", investigation_id=options["investigation_id"])]
+        investigations = [plane.ask("investigation", investigation_id=options["investigation_id"])]
     else:
         filters = {name: options[name] for name in ("agent_id", "status", "outcome")}
-        found = plane.every("investigations", most=options["limit"], **filters)
-    return {"changed": False, "investigations": found}
+        investigations = plane.every("investigations", most=options["limit"], **filters)
+    return {"changed": False, "investigations": investigations}
 
 
 def main():

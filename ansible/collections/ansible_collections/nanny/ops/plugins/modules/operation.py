@@ -227,7 +227,7 @@ def work(module, plane):
     if not (module.params["wait"] or module.check_mode):
         return {"changed": True, "operation": operation}
     known = has_ended(operation)  # the same idempotency_key made it before, so this task changes nothing
-    return _told(module, plane, _awaited(module, plane, operation["id"]), known)
+    return _to_result(module, plane, _wait(module, plane, operation["id"]), known)
 
 
 def _place_patch(module, plane, agent_id):
@@ -246,22 +246,22 @@ def _key(module):
     return module.params["idempotency_key"] or str(uuid.uuid4())
 
 
-def _show(module, plane, operation_id):
+def _get(module, plane, operation_id):
     if module.params["kind"] == "reboot":
         return plane.ask("reboot", reboot_id=operation_id)
     return plane.ask("patch", operation_id=operation_id)
 
 
-def _awaited(module, plane, operation_id):
+def _wait(module, plane, operation_id):
     timeout = module.params["wait_timeout"]
-    found = wait(lambda: _show(module, plane, operation_id), has_ended, timeout, plane.clock, time.sleep)
-    if not has_ended(found):
+    operation = wait(lambda: _get(module, plane, operation_id), has_ended, timeout, plane.clock, time.sleep)
+    if not has_ended(operation):
         msg = "After %d s the order %s is still %s. It goes on; nanny.ops.operation_info shows its status."
-        module.fail_json(msg=msg % (timeout, operation_id, found["status"]), changed=True, operation=found)
-    return found
+        module.fail_json(msg=msg % (timeout, operation_id, operation["status"]), changed=True, operation=operation)
+    return operation
 
 
-def _told(module, plane, operation, known):
+def _to_result(module, plane, operation, known):
     done = bool(operation.get("package_list"))
     changed = done and (operation["mode"] == "apply" or module.check_mode) if "mode" in operation else True
     result = {"changed": changed and not known, "operation": operation}
@@ -269,9 +269,9 @@ def _told(module, plane, operation, known):
         result["diff"] = diff_of(operation)
         result.update(_output(module, plane, operation["id"]))
     if operation["outcome"] not in GOOD:
-        why = operation["explanation"] if "explanation" in operation else operation["reason"]
+        reason = operation["explanation"] if "explanation" in operation else operation["reason"]
         result["changed"] = done and not known
-        module.fail_json(msg="The order %s ended as %s. %s" % (operation["id"], operation["outcome"], why), **result)
+        module.fail_json(msg="The order %s ended as %s. %s" % (operation["id"], operation["outcome"], reason), **result)
     return result
 
 
@@ -283,7 +283,7 @@ def _output(module, plane, operation_id):
 
 
 def _cancel(module, plane):
-    operation = _show(module, plane, module.params["operation_id"])
+    operation = _get(module, plane, module.params["operation_id"])
     changed = not has_ended(operation)
     if changed and not module.check_mode:
         name = "cancel " + module.params["kind"]

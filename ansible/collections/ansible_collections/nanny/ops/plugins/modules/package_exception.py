@@ -121,39 +121,39 @@ SPEC = {
     "expires_at": {"type": "str", "default": ""},
 }
 #: Options that select where a package is held, and options that describe the hold.
-PLACE = ("package", "scope", "tag", "agent_id", "guest_id")
-SAID = ("reason", "expires_at")
+SELECTORS = ("package", "scope", "tag", "agent_id", "guest_id")
+DETAILS = ("reason", "expires_at")
 
 
 def work(module, plane):
     """Hold back, say it anew, or end it; the new one counts before the old one ends."""
     options = module.params
-    place = {name: options[name] for name in PLACE}
-    there = [one for one in plane.every("exceptions", active=True) if place == {name: one[name] for name in PLACE}]
+    place = {name: options[name] for name in SELECTORS}
+    existing = [row for row in plane.every("exceptions", active=True) if place == {key: row[key] for key in SELECTORS}]
     wanted = {name: options[name] for name in EXCEPTION} if options["state"] == "present" else None
-    fitting = [one for one in there if wanted and _says(one, wanted)][:1]
-    unwanted = [one for one in there if one not in fitting]
-    made = fitting[0] if fitting else None
+    fitting = [row for row in existing if wanted and _matches(row, wanted)][:1]
+    unwanted = [row for row in existing if row not in fitting]
+    created = fitting[0] if fitting else None
     changed = bool(unwanted) or bool(wanted and not fitting)
     if changed and not module.check_mode:
         if wanted and not fitting:
-            made = plane.ask("add exception", body=wanted)
-        for one in unwanted:
-            plane.ask("end exception", exception_id=one["id"])
+            created = plane.ask("add exception", body=wanted)
+        for row in unwanted:
+            plane.ask("end exception", exception_id=row["id"])
     return {
         "changed": changed,
-        "held": made,
-        "ended": [one["id"] for one in unwanted],
-        "diff": {"before": _shown(there[:1]), "after": _shown([wanted] if wanted else [])},
+        "held": created,
+        "ended": [row["id"] for row in unwanted],
+        "diff": {"before": _to_diff(existing[:1]), "after": _to_diff([wanted] if wanted else [])},
     }
 
 
-def _says(one, wanted):
-    return one["reason"] == wanted["reason"] and same_instant(one["expires_at"], wanted["expires_at"])
+def _matches(exception, wanted):
+    return exception["reason"] == wanted["reason"] and same_instant(exception["expires_at"], wanted["expires_at"])
 
 
-def _shown(rows):
-    return {name: row.get(name) or "" for row in rows for name in PLACE + SAID}
+def _to_diff(rows):
+    return {name: row.get(name) or "" for row in rows for name in SELECTORS + DETAILS}
 
 
 def main():

@@ -77,8 +77,8 @@ SPEC = {"active": {"type": "bool", "default": True}, "package": {"type": "str"}}
 def work(module, plane):
     """Return the exceptions that are wanted."""
     wanted = module.params["package"]
-    found = plane.every("exceptions", active=True if module.params["active"] else None)
-    return {"changed": False, "exceptions": [one for one in found if not wanted or one["package"] == wanted]}
+    exceptions = plane.every("exceptions", active=True if module.params["active"] else None)
+    return {"changed": False, "exceptions": [row for row in exceptions if not wanted or row["package"] == wanted]}
 
 
 def main():

@@ -217,30 +217,30 @@ def work(options, api, now, check_mode):
     """Bring a cluster to what the options want, and return the module's result; ``now`` in seconds of the epoch."""
     release = api.release()
     chosen = {name: options[name] for name in ("user", "token", "role", "may", "guests", "storages", "comment")}
-    want = pve_access.wanted(release=release, **chosen)
-    found = api.look(want.user, want.token, pve_access.ours(options["role"]))
-    life = pve_access.Life(options["token_days"], options["renew_days"], options["rotate"])
+    want = pve_access.desired_access(release=release, **chosen)
+    current = api.read_access(want.user, want.token, pve_access.role_names(options["role"]))
+    lifetime = pve_access.Lifetime(options["token_days"], options["renew_days"], options["rotate"])
     if options["state"] == "present":
-        steps = pve_access.make(want, found, life, now)
-        becomes = pve_access.after(want, found, steps, life, now)
+        steps = pve_access.plan_present(want, current, lifetime, now)
+        becomes = pve_access.diff_after(want, current, steps, lifetime, now)
     else:
-        steps = pve_access.remove(want, found, options["role"])
-        becomes = pve_access.left(want, found)
+        steps = pve_access.plan_absent(want, current, options["role"])
+        becomes = pve_access.diff_after_removal(want, current)
     return {
         "changed": bool(steps),
-        "changes": [said for step in steps for said in step.says],
+        "changes": [description for step in steps for description in step.descriptions],
         "token_id": "%s!%s" % (want.user, want.token),
         "secret": "" if check_mode else _do(api, steps),
         "release": release,
         "privileges": want.roles,
-        "diff": {"before": pve_access.shown(found, want), "after": becomes},
+        "diff": {"before": pve_access.to_diff(current, want), "after": becomes},
     }
 
 
 def _do(api, steps):
     secret = ""
     for step in steps:
-        answer = api.ask(step.method, step.path, **step.given)
+        answer = api.ask(step.method, step.path, **step.parameters)
         if isinstance(answer, dict):
             secret = answer.get("value") or secret
     return secret
@@ -253,8 +253,8 @@ def _api(module):
         verify = os.path.join(module.tmpdir, "authority.pem")
         with open(verify, "w", encoding="utf-8") as file:
             file.write(text.with_lf(options["ca_certificate"]))
-    who = {"token_id": options["api_token_id"], "token_secret": options["api_token_secret"]}
-    return Pve(options["api_url"], options["api_user"], password=options["api_password"], verify=verify, **who)
+    credentials = {"token_id": options["api_token_id"], "token_secret": options["api_token_secret"]}
+    return Pve(options["api_url"], options["api_user"], password=options["api_password"], verify=verify, **credentials)
 
 
 def main():
@@ -269,8 +269,8 @@ def main():
         module.fail_json(msg=missing_required_lib("proxmoxer and requests"), exception=MISSING)
     try:
         module.exit_json(**work(module.params, _api(module), time.time(), module.check_mode))
-    except PveError as wrong:
-        module.fail_json(msg=str(wrong))
+    except PveError as error:
+        module.fail_json(msg=str(error))
 
 
 if __name__ == "__main__":

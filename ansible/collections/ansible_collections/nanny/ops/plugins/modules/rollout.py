@@ -112,16 +112,16 @@ SPEC = {
     "wait": {"type": "bool", "default": False},
     "wait_timeout": {"type": "int", "default": 14400},
 }
-WORKING = ("waiting", "running", "baking")
+ACTIVE = ("waiting", "running", "baking")
 #: For each wanted state the call, and the states in which it has something to do.
 ACTIONS = {
     "approved": ("approve rollout", ("awaiting_approval",)),
-    "paused": ("pause rollout", ("awaiting_approval", *WORKING)),
+    "paused": ("pause rollout", ("awaiting_approval", *ACTIVE)),
     "resumed": ("resume rollout", ("paused", "halted")),
     "retried": ("retry rollout", ("halted",)),
-    "aborted": ("abort rollout", ("awaiting_approval", "paused", "halted", *WORKING)),
+    "aborted": ("abort rollout", ("awaiting_approval", "paused", "halted", *ACTIVE)),
 }
-AT_REST = ("paused", "halted", "completed", "aborted", "expired")
+SETTLED = ("paused", "halted", "completed", "aborted", "expired")
 
 
 def work(module, plane):
@@ -160,13 +160,13 @@ def _act(module, plane, rollout):
     if not rollout or rollout["state"] not in states:
         return outcome({}, {}, rollout=rollout)
     if module.check_mode:
-        return outcome(_shown(rollout), dict(_shown(rollout), state=options["state"]), rollout=rollout)
+        return outcome(_to_diff(rollout), dict(_to_diff(rollout), state=options["state"]), rollout=rollout)
     body = {"plan_hash": options["plan_hash"]} if options["state"] == "approved" else None
     changed = plane.ask(call, body=body, rollout_id=rollout["id"])
-    return outcome(_shown(rollout), _shown(changed), rollout=changed)
+    return outcome(_to_diff(rollout), _to_diff(changed), rollout=changed)
 
 
-def _shown(rollout):
+def _to_diff(rollout):
     return {"state": rollout["state"], "approvals": [approval["email"] for approval in rollout["approvals"]]}
 
 
@@ -174,12 +174,12 @@ def _wait(module, plane, result):
     options, key = module.params, result["rollout"]["id"]
     rollout = result["rollout"] = wait(
         lambda: plane.ask("rollout", rollout_id=key),
-        lambda found: found["state"] in AT_REST,
+        lambda current: current["state"] in SETTLED,
         options["wait_timeout"],
         plane.clock,
         time.sleep,
     )
-    if rollout["state"] not in AT_REST:
+    if rollout["state"] not in SETTLED:
         module.fail_json(msg="%s is still %s at the end of 'wait_timeout'." % (key, rollout["state"]), **result)
     if options["state"] not in ("paused", "aborted") and rollout["outcome"] not in ("ok", "nothing_to_do"):
         module.fail_json(

@@ -121,7 +121,7 @@ def work(module, plane):
     """Add the script if it is new, and sign it if that key has not."""
     options = module.params
     signer = Signer(module, options["signing_key"]) if options["signing_key"] else None
-    script, added = _known(plane, options) if options["script_id"] else _added(module, plane, options)
+    script, added = _get(plane, options) if options["script_id"] else _add(module, plane, options)
     known = _signed_by(plane, script)
     wanted = sorted({*known, signer.key_id}) if signer else known
     if wanted != known and script and not module.check_mode:
@@ -135,7 +135,7 @@ def work(module, plane):
     }
 
 
-def _known(plane, options):
+def _get(plane, options):
     script = plane.ask("script", script_id=options["script_id"])
     if script["sha256"] != options["sha256"].lower():
         raise ControlPlaneError(
@@ -144,13 +144,13 @@ def _known(plane, options):
     return script, False
 
 
-def _added(module, plane, options):
+def _add(module, plane, options):
     given = options["content"].encode() if options["src"] is None else _read(options["src"])
-    content = _decoded(given, options["src"])
+    content = _decode(given, options["src"])
     if content.encode() != given:
         module.warn("The script had a byte-order mark or Windows line ends. It was converted, so that Linux runs it.")
     sha256 = hashlib.sha256(content.encode()).hexdigest()
-    same = [one for one in plane.every("scripts", name=options["name"]) if one["sha256"] == sha256]
+    same = [row for row in plane.every("scripts", name=options["name"]) if row["sha256"] == sha256]
     if same or module.check_mode:
         return (same[0] if same else None), not same
     body = {"name": options["name"], "content": content, "description": options["description"]}
@@ -161,27 +161,27 @@ def _read(path):
     try:
         with open(path, "rb") as file:
             return file.read()
-    except OSError as wrong:
-        raise ControlPlaneError("'%s' cannot be read as a script: %s" % (path, wrong)) from wrong
+    except OSError as error:
+        raise ControlPlaneError("'%s' cannot be read as a script: %s" % (path, error)) from error
 
 
-def _decoded(content, path):
+def _decode(content, path):
     try:
         return text.decode(content)
-    except ValueError as wrong:
-        raise ControlPlaneError("'%s' cannot be read as a script: %s" % (path, wrong)) from wrong
+    except ValueError as error:
+        raise ControlPlaneError("'%s' cannot be read as a script: %s" % (path, error)) from error
 
 
 def _signed_by(plane, script):
     if not script:
         return []
     try:
-        found = plane.ask("script signatures", script_id=script["id"])
-    except ControlPlaneError as wrong:
-        if wrong.status == 404:  # nobody whose key is good has signed it
+        response = plane.ask("script signatures", script_id=script["id"])
+    except ControlPlaneError as error:
+        if error.status == 404:  # nobody whose key is good has signed it
             return []
         raise
-    return sorted(one["key_id"] for one in found["signatures"])
+    return sorted(signature["key_id"] for signature in response["signatures"])
 
 
 def main():

@@ -117,57 +117,57 @@ SPEC = {
 def work(module, plane):
     """Make, rename, fill or remove the team."""
     options = module.params
-    team = _named(plane, options["name"])
+    team = _find(plane, options["name"])
     if options["state"] == "absent":
         if team and not module.check_mode:
             plane.ask("remove team", query={"purge": options["purge"] or None}, team_id=team["id"])
-        return _told(None, {"name": team["name"]} if team else {}, {})
+        return _to_result(None, {"name": team["name"]} if team else {}, {})
     before = {}
     if team is None and options["former_name"]:
-        team = _named(plane, options["former_name"])
+        team = _find(plane, options["former_name"])
     if team is not None:
         before = {"name": team["name"], "members": _members(plane, options, team)}
     after = {"name": options["name"], "members": _wanted(options, before.get("members", {}))}
     if before != after and not module.check_mode:
-        team = _brought(plane, team, before, after)
-    return _told(team, before, after)
+        team = _apply(plane, team, before, after)
+    return _to_result(team, before, after)
 
 
-def _brought(plane, team, before, after):
+def _apply(plane, team, before, after):
     """Have the team as it should be, and return it."""
     if team is None:
         team = plane.ask("add team", body={"name": after["name"]})
     elif team["name"] != after["name"]:
         team = plane.ask("rename team", body={"name": after["name"]}, repeat=True, team_id=team["id"])
-    there, wanted = before.get("members", {}), after.get("members", {})
-    for email in sorted(set(there).difference(wanted)):
+    current, wanted = before.get("members", {}), after.get("members", {})
+    for email in sorted(set(current).difference(wanted)):
         plane.ask("leave team", team_id=team["id"], user_id=email)
     for email, role in sorted(wanted.items()):
-        if there.get(email) != role:
+        if current.get(email) != role:
             plane.ask("join team", body={"role": role}, repeat=True, team_id=team["id"], user_id=email)
     return team
 
 
-def _named(plane, name):
-    found = plane.every("teams", name=name)
-    return found[0] if found else None
+def _find(plane, name):
+    teams = plane.every("teams", name=name)
+    return teams[0] if teams else None
 
 
 def _members(plane, options, team):
     """Return who is in a team, where that matters."""
     if options["members"] is None:
         return {}
-    return {one["email"]: one["role"] for one in plane.every("team members", places={"team_id": team["id"]})}
+    return {member["email"]: member["role"] for member in plane.every("team members", places={"team_id": team["id"]})}
 
 
-def _wanted(options, there):
-    named = {one["email"].strip().lower(): one["role"] for one in options["members"] or ()}
-    return named if options["exclusive"] else dict(there, **named)
+def _wanted(options, current):
+    named = {member["email"].strip().lower(): member["role"] for member in options["members"] or ()}
+    return named if options["exclusive"] else dict(current, **named)
 
 
-def _told(team, before, after):
-    shown = {name: team[name] for name in ("id", "name")} if team else None
-    return {"changed": before != after, "team": shown, "diff": {"before": before, "after": after}}
+def _to_result(team, before, after):
+    fields = {name: team[name] for name in ("id", "name")} if team else None
+    return {"changed": before != after, "team": fields, "diff": {"before": before, "after": after}}
 
 
 def main():

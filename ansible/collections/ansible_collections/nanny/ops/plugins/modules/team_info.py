@@ -95,16 +95,16 @@ SPEC = {
 def work(module, plane):
     """Return the teams that are wanted."""
     teams = plane.every("teams", name=module.params["name"] or None)
-    return {"changed": False, "teams": [_shown(plane, module.params, team) for team in teams]}
+    return {"changed": False, "teams": [_to_result(plane, module.params, team) for team in teams]}
 
 
-def _shown(plane, options, team):
-    found = {name: team[name] for name in ("id", "name", "agents")}
+def _to_result(plane, options, team):
+    result = {name: team[name] for name in ("id", "name", "agents")}
     if options["members"]:
-        found["members"] = plane.every("team members", places={"team_id": team["id"]})
+        result["members"] = plane.every("team members", places={"team_id": team["id"]})
     if options["ssh_key"]:
-        found["ssh_key"] = plane.ask("team key", team_id=team["id"])
-    return found
+        result["ssh_key"] = plane.ask("team key", team_id=team["id"])
+    return result
 
 
 def main():

@@ -118,7 +118,7 @@ user:
       sample: false
 """
 
-from ansible_collections.nanny.ops.plugins.module_utils.accounts import account_of, outline, wanted_of
+from ansible_collections.nanny.ops.plugins.module_utils.accounts import account_of, plan_changes, to_diff
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 
 SPEC = {
@@ -135,51 +135,51 @@ SPEC = {
 
 def work(module, plane):
     """Make, change or remove the account."""
-    there = account_of(plane, module.params["email"])
+    current = account_of(plane, module.params["email"])
     if module.params["state"] == "absent":
-        if there and not module.check_mode:
-            plane.ask("remove user", user_id=there["id"])
-        return _told(bool(there), there, None, {})
-    if there is None:
-        return _made(module, plane)
-    return _changed(module, plane, there)
+        if current and not module.check_mode:
+            plane.ask("remove user", user_id=current["id"])
+        return _to_result(bool(current), current, None, {})
+    if current is None:
+        return _create(module, plane)
+    return _update(module, plane, current)
 
 
-def _made(module, plane):
+def _create(module, plane):
     options = module.params
     lacking = [name for name in ("role", "password") if not options[name]]
     if lacking:
         msg = "There is no account for %s; to make it, give: %s."
         module.fail_json(msg=msg % (options["email"], ", ".join(lacking)))
     body = {name: options[name] for name in ("email", "role", "password", "name", "team_id") if options[name]}
-    made = None
+    created = None
     if not module.check_mode:
-        made = plane.ask("add user", body=body)
+        created = plane.ask("add user", body=body)
         if options["disabled"]:
-            made = plane.ask("change user", body={"disabled": True}, repeat=True, user_id=made["id"])
-    after = outline(made) if made else {name: body[name] for name in sorted(body) if name != "password"}
-    return _told(True, None, made, after)
+            created = plane.ask("change user", body={"disabled": True}, repeat=True, user_id=created["id"])
+    after = to_diff(created) if created else {name: body[name] for name in sorted(body) if name != "password"}
+    return _to_result(True, None, created, after)
 
 
-def _changed(module, plane, there):
+def _update(module, plane, current):
     options = module.params
-    body, after = wanted_of(options, there)
+    body, after = plan_changes(options, current)
     renewing = bool(options["password"]) and options["update_password"] != "on_create"  # noqa: S105
-    changed, found = bool(body) or (renewing and module.check_mode), there
+    changed, user = bool(body) or (renewing and module.check_mode), current
     if body and not module.check_mode:
-        found = plane.ask("change user", body=body, repeat=True, user_id=there["id"])
-        after = outline(found)
+        user = plane.ask("change user", body=body, repeat=True, user_id=current["id"])
+        after = to_diff(user)
     if renewing and not module.check_mode:
-        asked = {"password": options["password"]}
-        changed |= plane.ask("set password", body=asked, repeat=True, user_id=there["id"])["changed"]
-    return _told(changed, there, found, after)
+        credentials = {"password": options["password"]}
+        changed |= plane.ask("set password", body=credentials, repeat=True, user_id=current["id"])["changed"]
+    return _to_result(changed, current, user, after)
 
 
-def _told(changed, before, user, after):
+def _to_result(changed, before, user, after):
     return {
         "changed": changed,
         "user": user,
-        "diff": {"before": outline(before) if before else {}, "after": after},
+        "diff": {"before": to_diff(before) if before else {}, "after": after},
     }
 
 

@@ -24,7 +24,7 @@ def script(name):
     return _read("scripts", name)
 
 
-def words(os_release):
+def system_ids(os_release):
     """Return the words by which a system is known: its name with its version, then those it resembles."""
     os_fields = {}
     for line in os_release.splitlines():
@@ -43,13 +43,13 @@ def _unquoted(value):
         return ""
 
 
-def script_for(found):
+def script_for(ids):
     """Return which carried script serves the first word that one serves, or no name and the reason if there is one.
 
     What is meant for one major version goes before what is for all.
     """
-    for word in found:
-        name, _sign, version = word.partition(":")
+    for system_id in ids:
+        name, _sign, version = system_id.partition(":")
         if name in DATA["unserved"]:
             return "", DATA["unserved"][name]
         for exact in (name + ":" + version.partition(".")[0], name):

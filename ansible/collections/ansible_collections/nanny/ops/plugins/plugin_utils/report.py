@@ -15,12 +15,12 @@ from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 MARK = b"nanny-note {"
 #: Characters of a name or version, of a path or repository, and of a word.
 NAME, PATH, WORD = 255, 4096, 64
-MOST = DATA["most"]
+LIMITS = DATA["most"]
 #: Control characters, which drive terminals, and halves of surrogate pairs.
-UNFIT = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, folded in DATA["secrets"]]
 #: What an agent reports of its own steps; here there are none.
-OF_AGENTS = {
+AGENT_FIELDS = {
     "steps": [],
     "probes": [],
     "hooks": [],
@@ -32,49 +32,49 @@ OF_AGENTS = {
     "removed": [],
     "notes": [],
 }
-LONGEST = {"name": NAME, "version": NAME, "old_version": NAME, "action": WORD, "repository": NAME}
+MAX_LENGTHS = {"name": NAME, "version": NAME, "old_version": NAME, "action": WORD, "repository": NAME}
 
 
 def plain(text):
     """Return a text without what drives terminals."""
-    return UNFIT.sub("\N{REPLACEMENT CHARACTER}", text)
+    return UNPRINTABLE.sub("\N{REPLACEMENT CHARACTER}", text)
 
 
 def masked(text):
     """Return a text in which what looks like a secret is stars."""
     for sign in SECRETS:
-        text = sign.sub(lambda found: found.group(1) + "*" * len(found.group(2)), text)
+        text = sign.sub(lambda match: match.group(1) + "*" * len(match.group(2)), text)
     return text
 
 
 def without_secrets(value):
     """Return a value of JSON in which each text is masked."""
     if isinstance(value, dict):
-        return {key: without_secrets(one) for key, one in value.items()}
+        return {key: without_secrets(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [without_secrets(one) for one in value]
+        return [without_secrets(item) for item in value]
     return masked(value) if isinstance(value, str) else value
 
 
 def packages(stdout):
     """Return the packages of the last line that is a JSON list. Raises ValueError if there is none."""
     listed = _last_list(stdout.decode("utf-8", "replace"))
-    if len(listed) > MOST["packages"]:
-        raise ValueError("The script names %d packages; the maximum is %d." % (len(listed), MOST["packages"]))
-    return [_package(one) for one in listed]
+    if len(listed) > LIMITS["packages"]:
+        raise ValueError("The script names %d packages; the maximum is %d." % (len(listed), LIMITS["packages"]))
+    return [_package(entry) for entry in listed]
 
 
 def _last_list(text):
     for line in reversed(text.split("\n")):
         stripped = line.strip()
         if stripped.startswith("[") and stripped.endswith("]"):
-            found = _loaded(stripped)
-            if isinstance(found, list):
-                return found
+            parsed = _load_json(stripped)
+            if isinstance(parsed, list):
+                return parsed
     raise ValueError("The script's output has no line with a JSON list of packages.")
 
 
-def _loaded(text):
+def _load_json(text):
     try:
         return json.loads(text)
     except (ValueError, RecursionError):
@@ -84,7 +84,7 @@ def _loaded(text):
 def _package(entry):
     if not isinstance(entry, dict):
         raise ValueError("The script's list has an entry that is not a package.")  # noqa: TRY004  the text is wrong
-    package_fields = {key: _field(entry, key) for key in LONGEST}
+    package_fields = {key: _field(entry, key) for key in MAX_LENGTHS}
     if not package_fields["name"]:
         raise ValueError("The script's list has a package without a name.")
     security, size = entry.get("security"), entry.get("size")
@@ -100,8 +100,8 @@ def _field(entry, key):
     value = entry.get(key)
     if value is None:
         return ""
-    if not isinstance(value, str) or len(value) > LONGEST[key]:
-        raise ValueError("A package's '%s' is not a text of at most %d characters." % (key, LONGEST[key]))
+    if not isinstance(value, str) or len(value) > MAX_LENGTHS[key]:
+        raise ValueError("A package's '%s' is not a text of at most %d characters." % (key, MAX_LENGTHS[key]))
     if plain(value) != value:
         raise ValueError("A package's '%s' contains control characters or invalid Unicode." % key)
     return value
@@ -122,7 +122,7 @@ def notes(stdout):
         "kernel_newest": "",
         "system": None,
     }
-    report.update({name: list(value) if isinstance(value, list) else value for name, value in OF_AGENTS.items()})
+    report.update({name: list(value) if isinstance(value, list) else value for name, value in AGENT_FIELDS.items()})
     ended = ""
     for record in _records(stdout):
         kind = record.get("kind")
@@ -136,12 +136,12 @@ def notes(stdout):
 def _records(stdout):
     seen = 0
     for line in stdout.split(b"\n"):
-        if not line.startswith(MARK) or len(line) > MOST["note"]:
+        if not line.startswith(MARK) or len(line) > LIMITS["note"]:
             continue
         seen += 1
-        if seen > MOST["notes"]:
+        if seen > LIMITS["notes"]:
             return
-        record = _loaded(line[len(MARK) - 1 :].decode("utf-8", "replace"))
+        record = _load_json(line[len(MARK) - 1 :].decode("utf-8", "replace"))
         if isinstance(record, dict):
             yield record
 
@@ -152,10 +152,10 @@ def _text(record, key, longest):
 
 
 def _left(report, record):
-    one = {key: _text(record, key, NAME) for key in ("name", "old_version", "version")}
-    one.update(why=_text(record, "why", WORD), reason="")
-    if one["name"] and len(report["left"]) < MOST["left"]:
-        report["left"].append(one)
+    entry = {key: _text(record, key, NAME) for key in ("name", "old_version", "version")}
+    entry.update(why=_text(record, "why", WORD), reason="")
+    if entry["name"] and len(report["left"]) < LIMITS["left"]:
+        report["left"].append(entry)
 
 
 def _lock(report, record):
@@ -170,10 +170,10 @@ def _interrupted(report, record):
 
 
 def _reboot(report, record):
-    required, why = record.get("required"), record.get("why")
+    required, reason = record.get("required"), record.get("why")
     report["reboot_required"] = required if isinstance(required, bool) else None
-    reasons = [plain(one)[:NAME] for one in why if isinstance(one, str)] if isinstance(why, list) else []
-    report["reboot_why"] = reasons[: MOST["paths"]]
+    reasons = [plain(item)[:NAME] for item in reason if isinstance(item, str)] if isinstance(reason, list) else []
+    report["reboot_why"] = reasons[: LIMITS["paths"]]
 
 
 def _kernel(report, record):
@@ -186,10 +186,10 @@ def _system(report, record):
     report["system"]["support_end"] = _text(record, "support_end", WORD)
 
 
-def _one_of(attribute, key, longest, most=None):
+def _appender(attribute, key, longest, most=None):
     def add(report, record):
         text = _text(record, key, longest)
-        if text and len(report[attribute]) < (most or MOST["paths"]) and text not in report[attribute]:
+        if text and len(report[attribute]) < (most or LIMITS["paths"]) and text not in report[attribute]:
             report[attribute].append(text)
 
     return add
@@ -197,13 +197,13 @@ def _one_of(attribute, key, longest, most=None):
 
 READERS = {
     "left": _left,
-    "conffile": _one_of("conffiles", "path", PATH),
+    "conffile": _appender("conffiles", "path", PATH),
     "lock": _lock,
     "interrupted": _interrupted,
-    "not_refreshed": _one_of("not_refreshed", "repository", PATH),
+    "not_refreshed": _appender("not_refreshed", "repository", PATH),
     "reboot": _reboot,
-    "service": _one_of("services", "name", NAME),
+    "service": _appender("services", "name", NAME),
     "kernel": _kernel,
     "system": _system,
-    "warning": _one_of("notes", "text", PATH, MOST["steps"]),
+    "warning": _appender("notes", "text", PATH, LIMITS["steps"]),
 }

@@ -12,10 +12,10 @@ from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 #: How often a run whose connection was lost is asked for, and seconds between.
 TRIES, PAUSE = 12, 10.0
 #: Seconds between two looks whether a target has begun anew.
-LOOK_PAUSE = 5.0
+REBOOT_POLL_INTERVAL = 5.0
 
 
-class Unheard(Exception):
+class NoResponse(Exception):
     """The target does not answer, or its answer was cut off."""
 
 
@@ -50,12 +50,12 @@ class ScriptRun:
 
     def __init__(self, ask, reset, sleep, mark, environment=None, folder=target_shell.FOLDER):
         """Take the ways to the target."""
-        self.ask, self.reset, self.sleep, self.mark = ask, reset, sleep, mark
+        self.execute, self.reset, self.sleep, self.mark = ask, reset, sleep, mark
         self.environment, self.folder = environment, folder
 
-    def look(self):
+    def inspect(self):
         """Return the target's os-release, and a word for this run of the machine. Raises Unheard."""
-        reply = self._call(target_shell.LOOK)
+        reply = self._call(target_shell.INSPECT)
         return reply.get("system", ("", ""))[1], reply.get("life", ("", ""))[0]
 
     def run(self, script, interpreter, arguments, limit):
@@ -65,8 +65,8 @@ class ScriptRun:
         call = [*interpreter, self.folder + "/script", *arguments]
         try:
             reply = self._call(target_shell.BEGIN, *words, *call, stdin=script)
-        except Unheard:
-            reply = self._collected(limit)
+        except NoResponse:
+            reply = self._collect(limit)
         return _ended(reply)
 
     def clear(self):
@@ -78,39 +78,39 @@ class ScriptRun:
 
         Raises Refused, Unheard.
         """
-        _system, before = self.look()
-        _demand(self._call(target_shell.RESTART))
+        _system, before = self.inspect()
+        _raise_refusal(self._call(target_shell.RESTART))
         until = clock() + limit
         while clock() < until:
-            self.sleep(LOOK_PAUSE)
+            self.sleep(REBOOT_POLL_INTERVAL)
             try:
                 self.reset()
-                if self.look()[1] != before:
+                if self.inspect()[1] != before:
                     return True
-            except Unheard:
+            except NoResponse:
                 continue
         return False
 
-    def _collected(self, limit):
+    def _collect(self, limit):
         """Ask for a run whose connection was lost. Raises Lost."""
         for _try in range(TRIES):
             self.sleep(PAUSE)
             try:
                 self.reset()
                 return self._call(target_shell.COLLECT, self.folder, DATA["output_cap"], limit)
-            except Unheard:
+            except NoResponse:
                 continue
         raise Lost("The connection was lost, and the target did not answer any more.")
 
     def _call(self, program, *arguments, stdin=b""):
         line = target_shell.command(program, self.mark, *arguments, environment=self.environment)
-        reply = target_shell.answer(self.ask(line, stdin), self.mark)
+        reply = target_shell.parse_reply(self.execute(line, stdin), self.mark)
         if not reply:
-            raise Unheard("The target's answer was cut off.")
+            raise NoResponse("The target's answer was cut off.")
         return reply
 
 
-def _demand(reply):
+def _raise_refusal(reply):
     if "refused" in reply:
         word, _sign, more = reply["refused"][0].partition(" ")
         if word == "gone":
@@ -119,7 +119,7 @@ def _demand(reply):
 
 
 def _ended(reply):
-    _demand(reply)
+    _raise_refusal(reply)
     code, _sign, seconds = reply["code"][0].partition(" ")
     outputs = [reply[name][1].encode("utf-8", "replace") for name in ("stdout", "stderr")]
     return Ended(int(code), int(seconds), *outputs)

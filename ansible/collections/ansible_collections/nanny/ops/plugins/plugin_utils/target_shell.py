@@ -18,7 +18,7 @@ FOLDER = "/var/tmp/nanny-ops-agentless"  # noqa: S108  made with mkdir -m 0700, 
 LOCK = "/run/nanny-ops-patch.lock"
 
 #: Identifies a boot. A container has its host's boot id, so the start time of its first process is used.
-LOOK = """
+INSPECT = """
 mark=$1
 for file in /etc/os-release /usr/lib/os-release; do
     if [ -r "$file" ]; then printf '%s system\\n' "$mark"; cat "$file"; echo; break; fi
@@ -30,7 +30,7 @@ printf '%s life %s-%s\\n' "$mark" "$boot" "${20}"
 printf '%s end\\n' "$mark"
 """
 
-_TELL = """
+_REPORT = """
 print_result() {
     seconds=$(($(date -r "$folder/code" +%s || echo 0) - $(date -r "$folder/mark" +%s || echo 0)))
     printf '%s code %s %s\\n' "$mark" "$1" "$seconds"
@@ -49,7 +49,7 @@ no() { printf '%s refused %s\\n' "$mark" "$(echo "$*" | tr '\\n' ' ')"; printf '
 #: the lock, and is known by the process that its folder names.
 BEGIN = (
     DATA["alive"]
-    + _TELL
+    + _REPORT
     + """
 mark=$1 folder=$2 cap=$3 lock=$4 sha256=$5 limit=$6 supervise=$7 halt=$8
 shift 8
@@ -80,7 +80,7 @@ print_result "$code"
 #: Arguments: mark, folder, bytes, seconds. Waits for the end of a run whose connection was lost, and reports it.
 COLLECT = (
     DATA["alive"]
-    + _TELL
+    + _REPORT
     + """
 mark=$1 folder=$2 cap=$3 left=$4
 [ "$(cat "$folder/mark" 2>/dev/null)" = "$mark" ] || no gone
@@ -118,7 +118,7 @@ def command(program, mark, *arguments, environment=None):
     return " ".join(map(shlex.quote, argv))
 
 
-def answer(stdout, mark):
+def parse_reply(stdout, mark):
     """Parse a program's output: for each keyword the rest of its line and the lines below; {} if truncated."""
     values = {}
     for piece in ("\n" + stdout).split("\n" + mark + " ")[1:]:

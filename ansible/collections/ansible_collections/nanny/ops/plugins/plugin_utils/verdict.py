@@ -28,25 +28,25 @@ def refused(word, more):
     return outcome, reason % more if "%s" in reason else reason
 
 
-def judged(ended, limit):
+def evaluate(ended, limit):
     """Return outcome and reason for a script that has ended."""
     if ended.code in DATA["timeout_codes"] and ended.seconds >= limit:
         return "timed_out", "The script was ended after %d s with all its children." % limit
     if ended.code != 0:
-        return _meant(ended), _failure(ended)
+        return _failure_outcome(ended), _failure(ended)
     try:
-        found = report.packages(ended.stdout)
-    except ValueError as wrong:
-        return "bad_output", str(wrong)
-    if not found:
+        packages = report.packages(ended.stdout)
+    except ValueError as error:
+        return "bad_output", str(error)
+    if not packages:
         return "nothing_to_do", "There is nothing to update."
-    return "ok", "%d package%s." % (len(found), "s" if len(found) > 1 else "")
+    return "ok", "%d package%s." % (len(packages), "s" if len(packages) > 1 else "")
 
 
-def _meant(ended):
+def _failure_outcome(ended):
     word, outcome = DATA["meant"].get(str(ended.code), ("", "script_failed"))
-    said = report.notes(ended.stdout)[1]
-    return outcome if word and said == word else "script_failed"
+    reported = report.notes(ended.stdout)[1]
+    return outcome if word and reported == word else "script_failed"
 
 
 def _failure(ended):
@@ -77,16 +77,16 @@ def operation(name, mode, outcome, reason, ended=None, holds=()):
     }
     if ended:
         run_result["report"] = report.without_secrets(report.notes(ended.stdout)[0])
-        _name_holds(run_result["report"]["left"], {one["name"]: one.get("reason") or "" for one in holds})
+        _name_holds(run_result["report"]["left"], {hold["name"]: hold.get("reason") or "" for hold in holds})
         try:
             run_result["package_list"] = report.packages(ended.stdout)
             run_result["package_count"] = len(run_result["package_list"])
-        except ValueError as wrong:
-            run_result["report"]["notes"].append(str(wrong))
+        except ValueError as error:
+            run_result["report"]["notes"].append(str(error))
     return run_result
 
 
 def _name_holds(left, reasons):
-    for one in left:
-        if one["why"] == "excluded" and one["name"] in reasons:
-            one.update(why="exception", reason=reasons[one["name"]])
+    for entry in left:
+        if entry["why"] == "excluded" and entry["name"] in reasons:
+            entry.update(why="exception", reason=reasons[entry["name"]])

@@ -86,15 +86,15 @@ log = logging.getLogger(__name__)
 EVENTS = "/api/proxmox/events"
 STREAM = EVENTS + "/stream"
 #: Seconds to connect, and of silence after which a stream is given up: it has a heartbeat every 15.
-CONNECT, SILENCE = 10, 45
+CONNECT, READ_TIMEOUT = 10, 45
 #: Seconds of the first pause after a broken stream, doubled up to the longest.
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 60.0
+FIRST_PAUSE, MAX_PAUSE = 1.0, 60.0
 #: Seconds that the control plane may ask to wait.
-LONGEST_WAIT = 300.0
+MAX_RETRY_AFTER = 300.0
 #: Seconds in which ansible-rulebook must have taken an event; it may hold a source up while actions are busy.
-TAKEN = 3600
+ACCEPT_TIMEOUT = 3600
 #: Seconds after which what the engine has stored is on its disk, too: H2 takes half of one by default.
-SETTLED = 1.0
+FLUSH_DELAY = 1.0
 #: Bytes of one event at the most.
 CAP = 4 * 1024 * 1024
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
@@ -111,32 +111,32 @@ class Refused(Exception):
     """The control plane refuses this source."""
 
 
-class NotTaken(Exception):
+class NotAccepted(Exception):
     """The rule engine did not accept an event; it is sent again after a restart."""
 
 
-class Way:
+class EventSink:
     """How an event reaches the rules: into the queue and, where feedback is asked for, on until it is stored."""
 
-    def __init__(self, queue: asyncio.Queue[Any], args: dict[str, Any], patience: float = TAKEN) -> None:
+    def __init__(self, queue: asyncio.Queue[Any], args: dict[str, Any], timeout: float = ACCEPT_TIMEOUT) -> None:
         """Take the queue of the rules and, from the arguments, that in which the engine gives back what it stored."""
-        self._queue, self._patience = queue, patience
+        self._queue, self._timeout = queue, timeout
         self._feedback: asyncio.Queue[Any] | None = args.get("eda_feedback_queue")
         self._limited = bool(args.get("limit_to_host", True))
         #: Seconds to wait before the number of what was sent is kept.
-        self.late = SETTLED if self._feedback is not None else 0.0
+        self.save_delay = FLUSH_DELAY if self._feedback is not None else 0.0
 
     async def send(self, event: dict[str, Any]) -> None:
-        """Hand an event over. Raises NotTaken where the engine does not store it in time."""
+        """Hand an event over. Raises NotAccepted where the engine does not store it in time."""
         if not self._limited:
             event["meta"].pop("hosts")
         await self._queue.put(event)
         if self._feedback is None:
             return
         try:
-            await asyncio.wait_for(self._feedback.get(), self._patience)
+            await asyncio.wait_for(self._feedback.get(), self._timeout)
         except asyncio.TimeoutError:
-            raise NotTaken("event %s was not taken in %d s" % (event["meta"]["uuid"], self._patience)) from None
+            raise NotAccepted("event %s was not taken in %d s" % (event["meta"]["uuid"], self._timeout)) from None
 
 
 class Position:
@@ -153,7 +153,7 @@ class Position:
             if not self.seq.isdigit():
                 raise ValueError("%s holds no number of an event; remove it to begin anew" % self.path)
 
-    def keep(self, seq: str, late: float = 0) -> None:
+    def save(self, seq: str, late: float = 0) -> None:
         """Note that everything up to this event was handed over, in the file ``late`` seconds later."""
         self.seq = seq
         if late:
@@ -174,14 +174,14 @@ class Position:
         fresh.replace(self.path)
 
 
-class Lines:
+class EventParser:
     """Puts the lines of a stream of server-sent events together to events."""
 
     def __init__(self) -> None:
         """Begin with nothing."""
         self._name, self._id, self._data = "", "", []  # type: str, str, list[str]
 
-    def take(self, line: str) -> tuple[str, str, str] | None:
+    def feed(self, line: str) -> tuple[str, str, str] | None:
         """Take one line; return name, id and data of an event that is whole with it."""
         if line:
             field, _colon, value = line.partition(":")
@@ -200,31 +200,31 @@ class Lines:
 
 async def main(queue: asyncio.Queue[Any], args: dict[str, Any]) -> None:
     """Follow the events until the rulebook ends. Raises ValueError for wrong arguments, Refused where that is final."""
-    url = _checked(str(args.get("url") or ""))
+    url = _check_url(str(args.get("url") or ""))
     token = str(args.get("token") or os.environ.get("NANNY_OPS_TOKEN") or "")
     if not token:
         raise ValueError("nanny.ops.events needs a token")
     kinds, position = [str(kind) for kind in args.get("kinds") or []], Position(args.get("state_file"))
-    way = Way(queue, args)
-    context = trust(args.get("ca_file")) if url.startswith("https:") else False
-    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT, sock_read=SILENCE)
+    sink = EventSink(queue, args)
+    context = make_context(args.get("ca_file")) if url.startswith("https:") else False
+    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT, sock_read=READ_TIMEOUT)
     headers = {"Authorization": "Bearer " + token, "Accept": "text/event-stream"}
     pause = FIRST_PAUSE
     async with aiohttp.ClientSession(timeout=timeout, headers=headers, read_bufsize=CAP) as session:
         while True:
-            before, asked = position.seq, 0.0
+            before, requested_delay = position.seq, 0.0
             try:
-                await begin(session, url, context, position)
-                await follow(session, url, context, position, way, kinds)
+                await init_position(session, url, context, position)
+                await follow(session, url, context, position, sink, kinds)
             except (aiohttp.ClientError, asyncio.TimeoutError, OSError) as broken:
                 log.warning("nanny.ops.events: the stream broke: %s", broken or type(broken).__name__)
-                asked = wanted(getattr(broken, "headers", None) or {})
-            pause = FIRST_PAUSE if position.seq != before else min(LONGEST_PAUSE, pause * 2)
+                requested_delay = retry_after(getattr(broken, "headers", None) or {})
+            pause = FIRST_PAUSE if position.seq != before else min(MAX_PAUSE, pause * 2)
             spread = pause * (0.5 + random.random() / 2)  # noqa: S311  it only spreads sources out
-            await asyncio.sleep(max(spread, min(LONGEST_WAIT, asked)))
+            await asyncio.sleep(max(spread, min(MAX_RETRY_AFTER, requested_delay)))
 
 
-def wanted(headers: Mapping[str, str]) -> float:
+def retry_after(headers: Mapping[str, str]) -> float:
     """Return the seconds that Retry-After asks to wait: a number, or a date that counts from the answer's own."""
     after = headers.get("Retry-After", "")
     try:
@@ -235,7 +235,7 @@ def wanted(headers: Mapping[str, str]) -> float:
         return 0.0
 
 
-def trust(ca_file: str | None) -> ssl.SSLContext:
+def make_context(ca_file: str | None) -> ssl.SSLContext:
     """Return whom to believe; Python 3.13 by itself refuses private CAs without keyUsage."""
     content = Path(ca_file).read_bytes() if ca_file else b""
     marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
@@ -248,14 +248,16 @@ def trust(ca_file: str | None) -> ssl.SSLContext:
     return context
 
 
-async def begin(session: aiohttp.ClientSession, url: str, context: ssl.SSLContext | bool, position: Position) -> None:
+async def init_position(
+    session: aiohttp.ClientSession, url: str, context: ssl.SSLContext | bool, position: Position
+) -> None:
     """Note the newest event where no position is known, so that a source killed before its first event misses none."""
     if position.seq:
         return
     async with session.get(url + EVENTS, params={"limit": "1"}, ssl=context, allow_redirects=False) as answer:
-        await _admitted(answer, url)
+        await _check_status(answer, url)
         items = (await answer.json())["items"]
-    position.keep(str(items[0]["seq"] if items else 0))
+    position.save(str(items[0]["seq"] if items else 0))
 
 
 async def follow(
@@ -263,43 +265,43 @@ async def follow(
     url: str,
     context: ssl.SSLContext | bool,
     position: Position,
-    way: Way,
+    sink: EventSink,
     kinds: list[str],
 ) -> None:
     """Read one stream until it ends."""
     headers = {"Last-Event-ID": position.seq}
     async with session.get(url + STREAM, headers=headers, ssl=context, allow_redirects=False) as answer:
-        await _admitted(answer, url)
-        lines = Lines()
+        await _check_status(answer, url)
+        lines = EventParser()
         async for raw in answer.content:
-            event = lines.take(raw.decode("utf-8", "replace").rstrip("\r\n"))
+            event = lines.feed(raw.decode("utf-8", "replace").rstrip("\r\n"))
             if event is not None:
-                await hand_over(url, event, position, way, kinds)
+                await deliver(url, event, position, sink, kinds)
 
 
-async def _admitted(answer: aiohttp.ClientResponse, url: str) -> None:
+async def _check_status(answer: aiohttp.ClientResponse, url: str) -> None:
     if answer.status in FINAL:
         raise Refused("%s answers %d: %s" % (url, answer.status, (await answer.text())[:500]))
     answer.raise_for_status()
 
 
-async def hand_over(url: str, event: tuple[str, str, str], position: Position, way: Way, kinds: list[str]) -> None:
+async def deliver(url: str, event: tuple[str, str, str], position: Position, sink: EventSink, kinds: list[str]) -> None:
     """Send an event, then store its number; after a kill in between it is sent again with the same id."""
     name, seq, data = event
     if name == "record":
         record = json.loads(data)["record"]
-        if fits(record["kind"], kinds):
-            await way.send(as_event(url, record, seq))
-    elif name == "gap" and not position.fresh and fits("gap", kinds):
-        await way.send(as_event(url, {"kind": "gap", **json.loads(data)}, seq))
+        if matches(record["kind"], kinds):
+            await sink.send(as_event(url, record, seq))
+    elif name == "gap" and not position.fresh and matches("gap", kinds):
+        await sink.send(as_event(url, {"kind": "gap", **json.loads(data)}, seq))
     if seq:
-        position.keep(seq, way.late)
+        position.save(seq, sink.save_delay)
         position.fresh = False
 
 
-def fits(kind: str, kinds: list[str]) -> bool:
+def matches(kind: str, kinds: list[str]) -> bool:
     """Return whether a kind is wanted; ``guest`` means all that begin with it and a dot."""
-    return not kinds or any(kind == one or kind.startswith(one + ".") for one in kinds)
+    return not kinds or any(kind == prefix or kind.startswith(prefix + ".") for prefix in kinds)
 
 
 def as_event(url: str, record: dict[str, Any], seq: str) -> dict[str, Any]:
@@ -307,26 +309,26 @@ def as_event(url: str, record: dict[str, Any], seq: str) -> dict[str, Any]:
     host = record.get("name") or record.get("node")
     known_as = str(uuid.uuid5(uuid.NAMESPACE_URL, "%s%s/%s" % (url, EVENTS, seq)))
     return {
-        "nanny": {**inert(record), "seq": int(seq or 0)},
-        "meta": {"hosts": [one_host(host)] if host else [], "uuid": known_as},
+        "nanny": {**escape_templates(record), "seq": int(seq or 0)},
+        "meta": {"hosts": [safe_host(host)] if host else [], "uuid": known_as},
     }
 
 
-def one_host(name: str) -> str:
+def safe_host(name: str) -> str:
     """Return a name as that of one host; one that Ansible reads as many, or as the controller, is nobody's."""
     return name if HOST.fullmatch(name) and name not in RESERVED else NOBODY
 
 
-def inert(value: Any) -> Any:
+def escape_templates(value: Any) -> Any:
     """Return a value without the opening marks of templates."""
     if isinstance(value, dict):
-        return {inert(key): inert(one) for key, one in value.items()}
+        return {escape_templates(key): escape_templates(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [inert(one) for one in value]
+        return [escape_templates(item) for item in value]
     return TEMPLATE.sub(r"\g<0> ", value) if isinstance(value, str) else value
 
 
-def _checked(url: str) -> str:
+def _check_url(url: str) -> str:
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username:
         raise ValueError("nanny.ops.events: url must be an address such as https://ops.example.com:8443")

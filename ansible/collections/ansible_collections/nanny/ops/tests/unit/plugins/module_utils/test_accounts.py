@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.nanny.ops.plugins.module_utils.accounts import wanted_of
+from ansible_collections.nanny.ops.plugins.module_utils.accounts import plan_changes
 
 OPERATOR = {
     "email": "op@example.com",
@@ -20,7 +20,7 @@ LEAD = dict(OPERATOR, roles={"team-default": "admin"})
 
 
 def wanted(account, **options):
-    return wanted_of(dict({"role": None, "team_id": None, "name": None, "disabled": None}, **options), account)[0]
+    return plan_changes(dict({"role": None, "team_id": None, "name": None, "disabled": None}, **options), account)[0]
 
 
 @pytest.mark.parametrize(
@@ -47,5 +47,5 @@ def test_only_what_is_otherwise_is_asked_for(account, options, body):
 
 def test_a_diff_shows_what_will_be():
     options = {"role": "admin", "team_id": None, "name": None, "disabled": True}
-    after = wanted_of(options, OPERATOR)[1]
+    after = plan_changes(options, OPERATOR)[1]
     assert after == dict(ADMIN, disabled=True)

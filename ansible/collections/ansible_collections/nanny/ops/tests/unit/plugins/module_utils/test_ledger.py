@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from ansible_collections.nanny.ops.plugins.module_utils.ledger import RUN, Ledger, LedgerError, owner_of, runs
+from ansible_collections.nanny.ops.plugins.module_utils.ledger import RUN, Ledger, LedgerError, is_running, owner_of
 
 
 @pytest.fixture
@@ -23,49 +23,49 @@ def me():
 
 
 def test_work_is_taken_once_and_done_once(ledger, me):
-    assert (ledger.take(me), ledger.take(me)) == ("new", "mine")
+    assert (ledger.claim(me), ledger.claim(me)) == ("new", "mine")
     assert not ledger.is_done()
     assert (ledger.finish(), ledger.finish()) == (True, False)
-    assert ledger.take(me) == "done"
+    assert ledger.claim(me) == "done"
 
 
 def test_what_another_does_is_busy_until_it_is_gone(ledger, me):
     other = owner_of(os.getppid())
-    assert ledger.take(other) == "new"
-    assert ledger.take(me) == "busy"
+    assert ledger.claim(other) == "new"
+    assert ledger.claim(me) == "busy"
     ledger._write({"state": "begun", "owner": {**other, "start": 1}})  # the number of a process that was
-    assert ledger.take(me) == "resumed"
+    assert ledger.claim(me) == "resumed"
 
 
 def test_nothing_of_another_boot_or_namespace_runs(me):
-    assert runs(me)
-    assert not runs({**me, "boot": "another"})
-    assert not runs({**me, "namespace": "pid:[1]"})
+    assert is_running(me)
+    assert not is_running({**me, "boot": "another"})
+    assert not is_running({**me, "namespace": "pid:[1]"})
 
 
 def test_a_module_that_outlives_its_playbook_counts(me, tmp_path):
     run = str(tmp_path)
     left = subprocess.Popen([sys.executable, "-c", "input()"], env={RUN: run}, stdin=subprocess.PIPE)
     try:
-        assert runs({**me, "start": 1, "run": run})
-        assert not runs({**me, "start": 1, "run": run + "x"})
+        assert is_running({**me, "start": 1, "run": run})
+        assert not is_running({**me, "start": 1, "run": run + "x"})
     finally:
         left.communicate()
-    assert not runs({**me, "start": 1, "run": run})
+    assert not is_running({**me, "start": 1, "run": run})
 
 
 def test_what_was_done_long_ago_is_forgotten(ledger, me):
-    ledger.take(me)
+    ledger.claim(me)
     ledger.finish()
-    ledger.forget(1)
+    ledger.prune(1)
     assert ledger.is_done()
     os.utime(ledger._path, (0, 0))
-    ledger.forget(1)
+    ledger.prune(1)
     assert not ledger.is_done()
-    ledger.take(me)
+    ledger.claim(me)
     os.utime(ledger._path, (0, 0))
-    ledger.forget(1)
-    assert ledger.take(me) == "mine"
+    ledger.prune(1)
+    assert ledger.claim(me) == "mine"
 
 
 @pytest.mark.parametrize("key", ["", "a/b", "..", "x" * 129, ".hidden"])

@@ -5,11 +5,11 @@
 from __future__ import annotations
 
 from ansible_collections.nanny.ops.plugins.module_utils.play import (
-    ALL,
-    DIFF,
-    MESSAGE,
-    MOST_HOSTS,
-    MOST_TASKS,
+    MAX_CHARACTERS,
+    MAX_DIFF,
+    MAX_HOSTS,
+    MAX_MESSAGE,
+    MAX_TASKS,
     RESERVE,
     Play,
     diffs_of,
@@ -64,22 +64,22 @@ def test_what_is_hidden_has_its_name_alone():
 
 def test_a_large_play_is_bounded_and_failures_have_room_left():
     play = begun()
-    for _turn in range(MOST_TASKS + 10):
+    for _turn in range(MAX_TASKS + 10):
         record(play)
     for _turn in range(RESERVE + 1):
         record(play, "failed")
-    told = play.report({"h%d" % number: {} for number in range(MOST_HOSTS + 1)})
-    assert (len(told["tasks"]), told["left_out"], len(told["hosts"])) == (MOST_TASKS + RESERVE, 11, MOST_HOSTS)
+    told = play.report({"h%d" % number: {} for number in range(MAX_HOSTS + 1)})
+    assert (len(told["tasks"]), told["left_out"], len(told["hosts"])) == (MAX_TASKS + RESERVE, 11, MAX_HOSTS)
 
 
 def test_texts_are_bounded_each_and_together():
     play = begun()
-    record(play, "failed", message="m" * 2 * MESSAGE)
-    for _turn in range(ALL // DIFF + 2):
-        record(play, diff="d" * 2 * DIFF)
+    record(play, "failed", message="m" * 2 * MAX_MESSAGE)
+    for _turn in range(MAX_CHARACTERS // MAX_DIFF + 2):
+        record(play, diff="d" * 2 * MAX_DIFF)
     tasks = play.report({})["tasks"]
-    assert len(tasks[0]["message"]) == MESSAGE
-    assert sum(len(one["message"] + one["diff"]) for one in tasks) == ALL
+    assert len(tasks[0]["message"]) == MAX_MESSAGE
+    assert sum(len(one["message"] + one["diff"]) for one in tasks) == MAX_CHARACTERS
 
 
 def test_counts_of_an_earlier_playbook_are_left_out():

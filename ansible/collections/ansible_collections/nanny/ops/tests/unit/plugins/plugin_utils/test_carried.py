@@ -22,11 +22,11 @@ from ansible_collections.nanny.ops.plugins.plugin_utils import carried
     ],
 )
 def test_a_system_gets_its_script(os_release, name):
-    assert carried.script_for(carried.words(os_release))[0] == name
+    assert carried.script_for(carried.system_ids(os_release))[0] == name
 
 
 def test_a_relative_that_is_not_served_is_refused_with_the_reason():
-    name, why = carried.script_for(carried.words('ID="amzn"\nVERSION_ID="2023"\nID_LIKE="fedora"\n'))
+    name, why = carried.script_for(carried.system_ids('ID="amzn"\nVERSION_ID="2023"\nID_LIKE="fedora"\n'))
     assert (name, "Amazon" in why) == ("", True)
 
 

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from ansible_collections.nanny.ops.plugins.plugin_utils import script_run, target_shell
-from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, Refused, ScriptRun, Unheard
+from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, NoResponse, Refused, ScriptRun
 
 MARK = "nanny-run-1"
 TOLD = "Welcome!\n{0} code 0 7\n{0} stdout\n[]\n\n{0} stderr\nwarned\n\n{0} end\n".format(MARK)
@@ -54,7 +54,7 @@ def test_what_the_target_refuses_is_raised_with_what_about():
 
 
 def test_a_run_whose_connection_broke_is_asked_for_until_it_is_heard():
-    target = Target(Unheard("gone"), Unheard("still"), TOLD)
+    target = Target(NoResponse("gone"), NoResponse("still"), TOLD)
     assert target.run().run(b"", ["/bin/sh"], [], 60).code == 0
     assert (target.pauses, target.resets) == ([script_run.PAUSE] * 2, 2)
     assert [stdin for _line, stdin in target.asked] == [b"", b"", b""]
@@ -67,7 +67,7 @@ def test_an_answer_that_is_cut_off_is_none():
 
 
 def test_a_target_that_stays_silent_is_given_up():
-    target = Target(*[Unheard("no")] * (script_run.TRIES + 1))
+    target = Target(*[NoResponse("no")] * (script_run.TRIES + 1))
     with pytest.raises(Lost):
         target.run().run(b"", ["/bin/sh"], [], 60)
     assert target.answers == []
@@ -75,7 +75,7 @@ def test_a_target_that_stays_silent_is_given_up():
 
 def test_a_restart_is_another_life_and_not_an_answer():
     done = "{0} end\n".format(MARK)
-    target = Target(life("a-1"), done, life("a-1"), Unheard("down"), life("a-2"))
+    target = Target(life("a-1"), done, life("a-1"), NoResponse("down"), life("a-2"))
     assert target.run().restart(60, iter(range(100)).__next__) is True
     with pytest.raises(Refused):
         Target(life("a-1"), "{0} refused lacks reboot\n{0} end\n".format(MARK)).run().restart(9, lambda: 0)
@@ -88,19 +88,19 @@ def shell(line, stdin=b""):
     return done.stdout.decode()
 
 
-@pytest.mark.parametrize("program", ["LOOK", "BEGIN", "COLLECT", "CLEAR", "RESTART"])
+@pytest.mark.parametrize("program", ["INSPECT", "BEGIN", "COLLECT", "CLEAR", "RESTART"])
 def test_programs_are_posix_sh(program):
     subprocess.run(["/bin/sh", "-n", "-c", getattr(target_shell, program)], check=True, timeout=20)
 
 
 def test_a_shell_tells_which_system_and_which_life_it_is():
-    system, word = ScriptRun(shell, None, None, MARK).look()
+    system, word = ScriptRun(shell, None, None, MARK).inspect()
     assert "ID=" in system
     assert word.count("-") >= 1
 
 
 def test_a_run_that_is_not_found_again_is_lost(tmp_path):
-    answers = [Unheard("broken")]
+    answers = [NoResponse("broken")]
 
     def ask(line, stdin):
         if answers:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Ended
-from ansible_collections.nanny.ops.plugins.plugin_utils.verdict import judged, operation, refused
+from ansible_collections.nanny.ops.plugins.plugin_utils.verdict import evaluate, operation, refused
 
 PACKAGE = b'[{"name": "a", "version": "2", "old_version": "1"}]\n'
 
@@ -32,11 +32,11 @@ def said(how):
     ],
 )
 def test_an_exit_code_means_what_the_script_says_too(code, seconds, stdout, outcome):
-    assert judged(Ended(code, seconds, stdout, b"first\nlast words\n"), 60)[0] == outcome
+    assert evaluate(Ended(code, seconds, stdout, b"first\nlast words\n"), 60)[0] == outcome
 
 
 def test_a_failure_ends_with_the_last_words_and_without_secrets():
-    reason = judged(Ended(100, 1, b"[]", b"one\ntoken=abcdefgh gone\n\n"), 60)[1]
+    reason = evaluate(Ended(100, 1, b"[]", b"one\ntoken=abcdefgh gone\n\n"), 60)[1]
     assert reason == "The script ended with exit code 100: token=******** gone"
 
 
