@@ -8,9 +8,9 @@ import typer
 
 from nanny_ops.cli import approval
 from nanny_ops.cli import update as updates
-from nanny_ops.cli.agent_lookup import find as find
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 
@@ -43,7 +43,7 @@ def list_agents(as_json: AsJson = False, limit: Limit = 500) -> None:
 def show_agent(agent: Name, as_json: AsJson = False) -> None:
     """Show an agent's status and its local policy."""
     with connect() as client:
-        found = client.agent(find(client, agent)["agent_id"])
+        found = client.agent(find_agent(client, agent)["agent_id"])
     show_one(found if as_json else summary(found), as_json=as_json)
 
 
@@ -98,7 +98,7 @@ def describe_pause(agent: Mapping[str, Any]) -> str:
 def revoke(agent: Name) -> None:
     """Revoke an agent's credentials; it must enrol again."""
     with connect() as client:
-        revoked = client.revoke_agent(find(client, agent)["agent_id"])
+        revoked = client.revoke_agent(find_agent(client, agent)["agent_id"])
     typer.echo(f"{revoked['hostname']} ({revoked['agent_id']}) is revoked.")
 
 
@@ -110,7 +110,7 @@ def move(
 ) -> None:
     """Move an agent to another team, with the data of its host and guests."""
     with connect(everywhere=True) as client:
-        found = find(client, agent)
+        found = find_agent(client, agent)
         moved = client.move_agent(found["agent_id"], team, cluster=cluster)
     if not moved.agent_ids:
         typer.echo(f"{found['hostname']} is in {team} already.")
@@ -139,7 +139,7 @@ def update(
 def resume(agent: Name) -> None:
     """Resume batches on a node that was paused after repeated failures."""
     with connect() as client:
-        resumed = client.resume_agent(find(client, agent)["agent_id"])
+        resumed = client.resume_agent(find_agent(client, agent)["agent_id"])
     typer.echo(f"{resumed['hostname']} ({resumed['agent_id']}) goes on.")
 
 

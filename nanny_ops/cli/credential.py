@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from nanny_ops.cli import login_file, private_file, trusted_ca
-from nanny_ops.cli.login_file import Credential as Credential
-from nanny_ops.cli.renewal import Renewal
+from nanny_ops.cli import private_file, session, trusted_ca
+from nanny_ops.cli.session import Credential as Credential
+from nanny_ops.cli.session import Renewal
 from nanny_ops.client import Client
 from nanny_ops.errors import NotSignedIn
 
@@ -23,7 +23,7 @@ def file(environ: Mapping[str, str]) -> Path:
 def store(environ: Mapping[str, str], credential: Credential) -> Path:
     """Write the token file atomically with mode 0600; return its path."""
     path = file(environ)
-    login_file.write(path, credential)
+    session.write_login(path, credential)
     return path
 
 
@@ -36,7 +36,7 @@ def find(environ: Mapping[str, str]) -> Credential:
     chosen = environ.get("NANNY_TEAM", "")
     if token:
         return Credential(url or DEFAULT_URL, token, chosen)
-    kept = login_file.read(file(environ))
+    kept = session.read_login(file(environ))
     if kept is None:
         raise NotSignedIn
     if url and url.rstrip("/") != kept.url.rstrip("/"):
@@ -63,5 +63,5 @@ def team() -> str:
     """Return the team that was chosen, by ``--team``, NANNY_TEAM or at the sign-in; empty where none was."""
     if chosen := os.environ.get("NANNY_TEAM", ""):
         return chosen
-    kept = None if os.environ.get("NANNY_TOKEN") else login_file.read(file(os.environ))
+    kept = None if os.environ.get("NANNY_TOKEN") else session.read_login(file(os.environ))
     return "" if kept is None else kept.team

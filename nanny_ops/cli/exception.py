@@ -7,10 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli import agent as agents
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.client import Client
@@ -100,7 +100,7 @@ def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:
     if tag:
         return {"scope": "group", "tag": tag}
     if agent:
-        return {"scope": "host", "agent_id": agents.find(client, agent)["agent_id"]}
+        return {"scope": "host", "agent_id": find_agent(client, agent)["agent_id"]}
     if guest:
         found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
         return {"scope": "guest", "guest_id": found["id"]}

@@ -7,17 +7,17 @@ from typing import Annotated, get_args
 
 import typer
 
-from nanny_ops.cli import agent_lookup
 from nanny_ops.cli import investigation_view as view
+from nanny_ops.cli import name_lookup
 from nanny_ops.cli.choice import OrderOutcome, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import ALL, Places
 from nanny_ops.cli.order import follow_order, show_orders, show_status, watch_order
 from nanny_ops.cli.prompt import confirm
 from nanny_ops.cli.proxmox import GUEST_NAMES, pick
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, printable, show_one
-from nanny_ops.cli.target_name import ALL, Places
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.investigation import (
@@ -78,7 +78,7 @@ def list_investigations(
 ) -> None:
     """List investigations, newest first."""
     with connect() as client:
-        agent_id = agent_lookup.find(client, agent)["agent_id"] if agent else ""
+        agent_id = name_lookup.find_agent(client, agent)["agent_id"] if agent else ""
         found = client.investigations(limit, agent_id=agent_id, status=status, outcome=outcome)
         show_orders(client, found, as_json=as_json)
 
@@ -153,7 +153,7 @@ def _find_target(client: Client, name: str, *, host: bool) -> dict[str, str]:
     # Exact names only: the number of a guest that is gone may be the start of an agent's id.
     if not any(name in {agent["agent_id"], agent["hostname"]} for agent in client.agents(ALL)):
         raise NotFound(f"There is no guest or host '{name}'; see 'nanny-ops guest list' and 'nanny-ops agent list'.")
-    return {"agent_id": agent_lookup.find(client, name)["agent_id"]}
+    return {"agent_id": name_lookup.find_agent(client, name)["agent_id"]}
 
 
 def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:

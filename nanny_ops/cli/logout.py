@@ -4,9 +4,9 @@ import os
 
 import typer
 
-from nanny_ops.cli import credential, login_file, trusted_ca
+from nanny_ops.cli import credential, session, trusted_ca
 from nanny_ops.cli.command_group import Noun
-from nanny_ops.cli.renewal import Renewal
+from nanny_ops.cli.session import Renewal
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, Unauthorized, Unreachable
 
@@ -20,7 +20,7 @@ def logout() -> None:
     It ends for every program that uses it. A token in NANNY_TOKEN stays valid.
     """
     path = credential.file(os.environ)
-    kept = login_file.read(path)
+    kept = session.read_login(path)
     if kept is None:
         typer.echo("Nobody is signed in.")
         return

@@ -14,10 +14,10 @@ from nanny_ops.cli import patch_choice, patch_run
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.maintenance_option import PANEL
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, show, show_one
+from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.protocol.maintenance import MaintenanceAction
 from nanny_ops.protocol.rollout import RebootRule
 

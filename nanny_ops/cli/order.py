@@ -8,15 +8,14 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.agent_lookup import find
 from nanny_ops.cli.choice import OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import FollowedOrder, Live, follow
+from nanny_ops.cli.name_lookup import Places, find_agent
 from nanny_ops.cli.patch_run import resolve_target
 from nanny_ops.cli.short_id import id_argument, prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
-from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
 from nanny_ops.errors import SettingsError
@@ -89,7 +88,7 @@ def list_orders(
     """List orders of every kind, newest first."""
     with connect() as client:
         filters = {"kind": kind, "parent_id": batch, "status": status, "outcome": outcome}
-        filters["agent_id"] = find(client, agent)["agent_id"] if agent else ""
+        filters["agent_id"] = find_agent(client, agent)["agent_id"] if agent else ""
         show_orders(client, client.orders(limit, **filters), as_json=as_json)
 
 

@@ -7,15 +7,14 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli import agent as agents
 from nanny_ops.cli import patch_batch, patch_run
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import Places, find_agent
 from nanny_ops.cli.patch_view import follow, kept, show_order
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
-from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch import Mode
@@ -50,7 +49,7 @@ def list_patches(
 ) -> None:
     """List orders, newest first."""
     with connect() as client:
-        agent_id = agents.find(client, agent)["agent_id"] if agent else ""
+        agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "vmid": guest, "mode": mode}
         found = [asdict(operation) for operation in client.patches(limit, **filters)]
         if found and not as_json:

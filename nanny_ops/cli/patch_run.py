@@ -7,11 +7,11 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-from nanny_ops.cli import agent as agents
 from nanny_ops.cli import patch_choice as choice
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.choice import choice as one_of
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.patch_view import follow
 from nanny_ops.cli.patch_wait import Waiter
@@ -269,7 +269,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         if agent:
-            select = {**body["select"], "agents": [agents.find(client, agent)["agent_id"]]}
+            select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
         batch = client.place_batch(body, key=str(uuid.uuid4()))
         if typed.wait or typed.quiet:
@@ -285,7 +285,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
 def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
     if agent:
-        return agents.find(client, agent)["agent_id"], guest
+        return find_agent(client, agent)["agent_id"], guest
     if not guest:
         raise SettingsError("Give --agent to patch a host, --guest to patch a guest, or say which targets you mean.")
     found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")

@@ -10,8 +10,8 @@ import typer
 from nanny_ops.cli import agent as agents
 from nanny_ops.cli.live import FollowedOrder, Live
 from nanny_ops.cli.live import follow as live_follow
+from nanny_ops.cli.name_lookup import Places
 from nanny_ops.cli.table import age, moment, show, show_one
-from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
 from nanny_ops.protocol.clock import now, parse_stamp
 from nanny_ops.protocol.operation import GOOD, Outcome, Status

@@ -7,15 +7,14 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli import agent as agents
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import Places, find_agent
 from nanny_ops.cli.order import follow_order, show_orders, show_status
 from nanny_ops.cli.patch_run import resolve_target
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, moment, show_one
-from nanny_ops.cli.target_name import Places
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.operation import GOOD
@@ -83,7 +82,7 @@ def list_reboots(
 ) -> None:
     """List reboots, newest first."""
     with connect() as client:
-        agent_id = agents.find(client, agent)["agent_id"] if agent else ""
+        agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         found = client.reboots(limit, agent_id=agent_id, status=status, outcome=outcome)
         show_orders(client, found, as_json=as_json)
 

@@ -10,8 +10,8 @@ import typer
 
 from nanny_ops.cli import patch_choice, patch_run
 from nanny_ops.cli.choice import choice
-from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.patch_run import METHOD_PANEL, Words
+from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.rollout import RebootRule
 

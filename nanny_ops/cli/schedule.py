@@ -12,11 +12,11 @@ from nanny_ops.cli import maintenance_option as drain
 from nanny_ops.cli import maintenance_view, patch_choice, rollout_view, schedule_option, schedule_view
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.schedule_view import show_schedule
 from nanny_ops.cli.table import AsJson, Limit, show_one
+from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.cli.window_view import show_list
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.choice import refusal

@@ -6,11 +6,11 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli import agent as agents
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import UUID
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
 from nanny_ops.client import Client
@@ -163,7 +163,7 @@ def _removals(order: Prune, *, dry: bool) -> list[dict[str, Any]]:
 def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, str]:
     found = {"cluster": cluster}
     if agent:
-        found["agent_id"] = agents.find(client, agent)["agent_id"]
+        found["agent_id"] = find_agent(client, agent)["agent_id"]
     if guest:
         known = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
         found["guest_id"] = known["id"]

@@ -8,10 +8,10 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.agent import find
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.protocol.token import DAY, Scope
@@ -95,7 +95,7 @@ def add(
         return
     with connect() as client:
         if agent:
-            body |= {"kind": "agent", "agent_id": find(client, agent)["agent_id"]}
+            body |= {"kind": "agent", "agent_id": find_agent(client, agent)["agent_id"]}
         _print_token(client.add_token("tokens", body), as_json=as_json)
 
 

@@ -6,10 +6,10 @@ from typing import Annotated
 
 import typer
 
-from nanny_ops.cli.agent_lookup import find
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show, show_one
 from nanny_ops.protocol.operation import GOOD
@@ -37,7 +37,7 @@ def list_updates(
 ) -> None:
     """List updates, newest first."""
     with connect() as client:
-        agent_id = find(client, agent)["agent_id"] if agent else ""
+        agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         found = [asdict(order) for order in client.updates(limit, agent_id=agent_id, status=status, outcome=outcome)]
     for row in () if as_json else found:
         row["state"] = row["outcome"] or row["status"]
@@ -62,7 +62,7 @@ def cancel(order: Order) -> None:
 def place(names: Iterable[str], release: str, *, force: bool, watch: bool, as_json: bool) -> int:
     """Order updates and return the exit code: 1 when one of those that were watched did not succeed."""
     with connect() as client:
-        ids = [find(client, name)["agent_id"] for name in names]
+        ids = [find_agent(client, name)["agent_id"] for name in names]
         body = {"release_id": release, "force": force}
         placed = [client.place_update({**body, "agent_id": agent_id}) for agent_id in ids]
         if watch:

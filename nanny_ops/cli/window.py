@@ -11,9 +11,9 @@ import typer
 from nanny_ops.cli import patch_choice, text_input, window_view
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.table import AsJson, Limit
+from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol import text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest

@@ -7,14 +7,15 @@ import asyncio
 import os
 import random
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from prometheus_client import Counter
+from starlette.datastructures import Headers
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
+from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from nanny_ops.control.api import cors
 from nanny_ops.control.api.address import API_VERSION, canonical
 from nanny_ops.control.api.problem import is_flat, render
 from nanny_ops.control.api.request_body import READ_TIMEOUT
@@ -34,6 +35,15 @@ _VERSION_HEADER = (b"x-api-version", API_VERSION.encode())
 _STREAM = (b"content-type", b"text/event-stream; charset=utf-8")
 #: Responses contain tokens and private data; an endpoint may override this (RFC 6749, section 5.1).
 _UNSTORED = (b"cache-control", b"no-store")
+CORS_EXPOSED = (
+    b"Link, Location, Retry-After, X-API-Version, X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset, "
+    b"X-Request-ID, X-Total-Count"
+)
+CORS_PREFLIGHT = {
+    "Access-Control-Allow-Methods": "GET, POST, PUT, PATCH, DELETE",
+    "Access-Control-Allow-Headers": "Authorization, Content-Type, Idempotency-Key, Last-Event-ID, Nanny-Team",
+    "Access-Control-Max-Age": "600",
+}
 
 
 class Gate:
@@ -71,7 +81,7 @@ class Gate:
         call = _Call(self, scope, send)
         if scope["method"] == "HEAD" and not is_flat(scope):  # fetching a script begins an agent's order
             scope = {**scope, "method": "GET"}
-        if self._origins and (preflight := cors.allow(scope, self._origins)) is not None:
+        if self._origins and (preflight := add_cors_headers(scope, self._origins)) is not None:
             await preflight(scope, receive, call.send)
         elif self._state.phase != "ready" and scope["path"] not in OPEN_WHILE_STARTING:
             error = Unavailable(f"The control plane is {self._state.phase}.")
@@ -163,3 +173,21 @@ class _Call:
         if self._method == "HEAD":  # the body is not sent, and that of a stream would never end
             self._ended = True
             await self._send({"type": "http.response.body", "body": b"", "more_body": False})
+
+
+def add_cors_headers(scope: Scope, origins: Collection[str]) -> Response | None:
+    """Add the CORS headers to a request's response; return the whole response if it is a preflight request."""
+    if not scope["path"].startswith(("/api/", "/health", "/openapi.json")):
+        return None
+    sent, headers = Headers(scope=scope), scope["state"].setdefault("headers", [])
+    headers.append((b"vary", b"Origin"))
+    if sent.get("origin") not in origins:
+        return None
+    headers += [
+        (b"access-control-allow-origin", sent["origin"].encode()),
+        (b"access-control-expose-headers", CORS_EXPOSED),
+    ]
+    if scope["path"].startswith("/api/events/"):  # an EventSource reconnects with a cookie; all else sends a token
+        headers.append((b"access-control-allow-credentials", b"true"))
+    is_preflight = scope["method"] == "OPTIONS" and "access-control-request-method" in sent
+    return Response(status_code=204, headers=CORS_PREFLIGHT) if is_preflight else None

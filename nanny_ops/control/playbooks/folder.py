@@ -9,13 +9,13 @@ import json
 import os
 import shutil
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
-from nanny_ops.control.playbooks import plain_copy
+from nanny_ops.protocol import text_file
 from nanny_ops.protocol.playbook_run import RunOutcome
 
 #: Maximum bytes of events to read at once.
@@ -156,7 +156,7 @@ class Folder:
         if ssh_key:
             _write_text(self.ssh_key, ssh_key)
         values = asdict(order)
-        _write(self.path / "order.json", values | plain_copy.write(values, self.runner))
+        _write(self.path / "order.json", values | write_plain_copies(values, self.runner))
 
     def order(self) -> Order:
         """Return the order."""
@@ -253,3 +253,40 @@ def _write_text(path: Path, text: str) -> None:
         file.write(text)
         file.flush()
         os.fsync(file.fileno())
+
+
+def _plain_text(content: bytes) -> bytes:
+    try:
+        return text_file.decode(content).encode()
+    except ValueError:  # a password may be binary
+        return content
+
+
+#: Fields of an order that name a file -> the function that makes its content readable.
+READERS: Mapping[str, Callable[[bytes], bytes]] = {
+    "ssh_key_file": text_file.pem,
+    "ca_file": text_file.pem,
+    "vault_password_file": _plain_text,
+    "known_hosts_file": _plain_text,
+}
+
+
+def write_plain_copies(named: Mapping[str, str], folder: Path) -> dict[str, str]:
+    """Write converted copies of the files that need it below ``folder``, with mode 0600; return their paths by field.
+
+    Unreadable files, and scripts that Ansible runs to get a password, are not copied.
+    """
+    copied = {}
+    for name, read in READERS.items():
+        file = named.get(name, "")
+        if not os.path.isfile(file) or (name == "vault_password_file" and os.access(file, os.X_OK)):  # noqa: PTH113  Path.is_file raises PermissionError
+            continue
+        try:
+            content = Path(file).read_bytes()
+        except OSError:  # ssh or Ansible will report it
+            continue
+        if (plain := read(content)) != content:
+            copied[name] = str(folder / name)
+            with open(folder / name, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as copy:
+                copy.write(plain)
+    return copied

@@ -10,7 +10,6 @@ from typing import Any
 
 from nanny_ops.control.services import (
     change,
-    cluster_reporter,
     data_handover,
     fact,
     inventory_merge,
@@ -23,7 +22,7 @@ from nanny_ops.control.services import (
 )
 from nanny_ops.control.services.agent import require_current_team
 from nanny_ops.control.services.change import Change, Place
-from nanny_ops.control.services.cluster import identify
+from nanny_ops.control.services.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.services.data_handover import Machine
 from nanny_ops.control.services.inventory_merge import MergeContext
 from nanny_ops.control.services.principal import HostAgent
@@ -134,9 +133,9 @@ def _seen(
     if report.cluster is not None and not late:
         cluster = things.cluster(tx, place.scope, (place.team_id,))
         regains = cluster is not None and not cluster.quorate and bool(report.cluster.quorate)
-        is_reporter = cluster_reporter.is_vacant(tx, scope, agent.id, seen) or (known and regains)
+        is_reporter = may_report(tx, scope, agent.id, seen) or (known and regains)
         if is_reporter:
-            scope = cluster_reporter.elect(scope, agent.id, cluster_reporter.until(last, seen))
+            scope = elect_reporter(scope, agent.id, silent_after(last, seen))
     elif place.cluster_pk is not None:
         is_reporter = scope.speaker == agent.id and (scope.speaker_until or 0) >= seen
     if not known or is_reporter:
@@ -205,7 +204,7 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, incomplete: boo
         node=context.report.node,
         at=context.at,
         heard_at=last.heard_at if last and same else context.now,
-        until=last.until if last and same else cluster_reporter.until(last, context.now),
+        until=last.until if last and same else silent_after(last, context.now),
         lacking_at=since if incomplete else None,
         usage=usage.latest(
             last.usage if last and same else None, body, usage.hours(context.report, context.is_authoritative_for)
@@ -219,7 +218,7 @@ def _answer(tx: Tx, context: MergeContext, incomplete: bool | None) -> Inventory
 
     A reading may come in several parts, so bodies count as missing only if the next reading lacks them too.
     """
-    offered = context.is_reporter or cluster_reporter.is_vacant(tx, context.scope, context.agent.id, context.now)
+    offered = context.is_reporter or may_report(tx, context.scope, context.agent.id, context.now)
     since = context.last.lacking_at if context.last is not None else None
     silent: list[str] = []
     if context.is_reporter and context.place.cluster_pk is not None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from nanny_ops.control.api.middleware import BODY_CAP
+from nanny_ops.control.api.middleware import BODY_CAP, add_cors_headers
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
 
@@ -135,3 +135,10 @@ async def test_a_body_that_does_not_come_is_given_up(tmp_path: Path, kind: str) 
         refused = await client.post("/api/auth/login", content=stuck(), headers={"content-type": kind})
     app.state.control.database.close()
     assert (refused.status_code, refused.json()["error"]["code"]) == (408, "REQUEST_TIMEOUT")
+
+
+@pytest.mark.parametrize(("path", "allowed"), [("/api/events/one", True), ("/api/tokens", False)])
+def test_another_origin_uses_cookies_only_for_chat_streams(path: str, allowed: bool) -> None:
+    scope = {"path": path, "method": "GET", "headers": [(b"origin", b"https://example.com")], "state": {}}
+    assert add_cors_headers(scope, ["https://example.com"]) is None
+    assert (b"access-control-allow-credentials" in dict(scope["state"]["headers"])) == allowed

@@ -6,8 +6,10 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.services import cluster
 from nanny_ops.control.store import proxmox as store
 from nanny_ops.control.store.database import Database
+from nanny_ops.control.store.inventory import Reporter, Scope
 from nanny_ops.control.store.proxmox import Cluster
 from nanny_ops.protocol.proxmox import ClusterReport
 from tests.unit.control.services.fleet_site import TEAM, Site
@@ -87,3 +89,17 @@ def test_whole_readings_name_the_nodes_that_are_still_there(
     found = clusters(database)
     assert len(found) == count
     assert before.cluster_id in {one.cluster_id for one in found}
+
+
+@pytest.mark.parametrize(("pause", "patience"), [(0, 660), (300, 660), (600, 1320), (90_000, 3600)])
+def test_an_agent_counts_as_silent_by_its_own_pace(pause: int, patience: int) -> None:
+    last = Reporter("agent-1", "team", "scope", "pve1", 0, 0, 0)
+    assert cluster.silent_after(last, pause * cluster.SECOND) == (pause + patience) * cluster.SECOND
+
+
+def test_the_first_report_has_no_pace() -> None:
+    assert cluster.silent_after(None, 0) == 660 * cluster.SECOND
+
+
+def test_who_is_elected_has_the_lease() -> None:
+    assert cluster.elect_reporter(Scope("s", "team", 0), "agent-1", 7) == Scope("s", "team", 0, "agent-1", 7)

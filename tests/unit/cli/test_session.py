@@ -1,13 +1,12 @@
 """A session goes on while it is used, also by several programs at once."""
 
+import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import httpx
 
-from nanny_ops.cli import login_file
-from nanny_ops.cli.login_file import Credential
-from nanny_ops.cli.renewal import PATH, Renewal, claims
+from nanny_ops.cli.session import PATH, Credential, Renewal, claims, read_login, write_login
 from nanny_ops.client import Client
 from nanny_ops.control.services import session
 from nanny_ops.control.services.keyring import Keyring
@@ -40,7 +39,7 @@ class Plane:
 def begin(plane: Plane, folder: Path) -> tuple[Path, Credential]:
     told = session.begin(plane.keys, "u", plane.now)
     kept = Credential(URL, told["access_token"], "", told["refresh_token"])
-    login_file.write(folder / "login.json", kept)
+    write_login(folder / "login.json", kept)
     return folder / "login.json", kept
 
 
@@ -58,7 +57,7 @@ def test_two_programs_at_once_share_one_renewal(tmp_path: Path) -> None:
         assert one.me() == other.me()
         assert one.me() == other.me()
     assert plane.renewed == 1
-    fresh = login_file.read(path)
+    fresh = read_login(path)
     assert fresh is not None
     assert claims(fresh.token)["jti"] == claims(kept.token)["jti"]
 
@@ -110,3 +109,17 @@ def test_another_persons_session_is_never_taken(tmp_path: Path) -> None:
 
 def test_only_signed_tokens_say_something() -> None:
     assert claims("nop_x") == claims("a.b.c") == claims("") == {}
+
+
+def test_it_is_read_as_it_was_written(tmp_path: Path) -> None:
+    path = tmp_path / "login.json"
+    assert read_login(path) is None
+    kept = Credential("https://nanny.example.com", "t", "team", "r")
+    write_login(path, kept)
+    assert read_login(path) == kept
+
+
+def test_other_releases_write_less_or_more(tmp_path: Path) -> None:
+    path = tmp_path / "login.json"
+    path.write_text(json.dumps({"url": "u", "token": "t", "later": 1}))
+    assert read_login(path) == Credential("u", "t")

@@ -1,8 +1,7 @@
-"""Spellings of paths, targets of redirects, and origins."""
+"""Spellings of paths, and targets of redirects."""
 
 import pytest
 
-from nanny_ops.control.api import cors
 from nanny_ops.control.api.address import canonical
 from nanny_ops.control.api.browser import local_path
 from nanny_ops.control.settings_loader import load
@@ -44,10 +43,3 @@ def test_origins_are_read_as_browsers_write_them(given: str) -> None:
 def test_wildcards_are_no_origins(given: str) -> None:
     with pytest.raises(SettingsError, match="each origin in full"):
         load({"NANNY_AUTHORIZED_JAVASCRIPT_ORIGINS": given}, {})
-
-
-@pytest.mark.parametrize(("path", "allowed"), [("/api/events/one", True), ("/api/tokens", False)])
-def test_another_origin_uses_cookies_only_for_chat_streams(path: str, allowed: bool) -> None:
-    scope = {"path": path, "method": "GET", "headers": [(b"origin", b"https://example.com")], "state": {}}
-    assert cors.allow(scope, ["https://example.com"]) is None
-    assert (b"access-control-allow-credentials" in dict(scope["state"]["headers"])) == allowed
