@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, cast
@@ -12,6 +13,7 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store.audit import Filter, Row
 from nanny_ops.control.store.audit_actor import Caller
 from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.store.user import User
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.audit import Actor, AuditEntry
 from nanny_ops.protocol.clock import from_micros, micros, stamp
@@ -27,6 +29,12 @@ def note(tx: Tx, action: str, resource: str, now: datetime, team_id: str = "", *
     store.append(tx, micros(now), action, resource, team_id, detail)
     if action.partition(".")[0] in RIGHTS:
         events.notify_others(tx)
+
+
+def note_sign_in(tx: Tx, user: User, now: datetime, **detail: Any) -> None:
+    """Log a successful sign-in with the user as its actor; the request itself was not authenticated."""
+    tx.caller = replace(tx.caller, kind="person", id=user.id, name=user.email, token_id="")
+    note(tx, "login", user.id, now, email=user.email, **detail)
 
 
 def is_fresh(tx: Tx, caller: Principal, action: str, resource: str, now: datetime) -> bool:

@@ -37,7 +37,7 @@ def sign_in(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> us
     """
     found = users.get(tx, store.user_of(tx, identity.issuer, identity.subject)) or _link(tx, settings, identity, now)
     if isinstance(found, users.User) and not found.disabled:
-        audit.note(tx, "login", found.id, now, email=found.email, method="oidc")
+        audit.note_sign_in(tx, found, now, method="oidc")
         return found
     reason: Refusal = "no_account" if isinstance(found, users.User) else found
     audit.note(tx, "login_failed", "", now, email=identity.email[:255], method="oidc", reason=reason)
@@ -49,7 +49,7 @@ def sign_in_developer(tx: Tx, email: str, now: datetime) -> users.User:
     user = users.by_email(tx, email.strip()) or people.add(tx, email, "operator", NO_HASH, now)
     if user.disabled:
         raise Forbidden("This account is disabled.")
-    audit.note(tx, "login", user.id, now, email=user.email, method="development")
+    audit.note_sign_in(tx, user, now, method="development")
     return user
 
 

@@ -70,7 +70,7 @@ async def authenticate(database: Database, email: str, password: str, now: datet
         known: dict[str, Any] = {"email": user.email, "disabled": user.disabled} if user is not None else {}
         await database.write(lambda tx: audit.note(tx, "login_failed", user.id if user else "", now, **known))
         raise LoginFailed
-    await database.write(lambda tx: audit.note(tx, "login", user.id, now, email=user.email))
+    await database.write(lambda tx: audit.note_sign_in(tx, user, now))
     return user
 
 

@@ -89,6 +89,12 @@ def test_failed_sign_ins_are_noted_without_what_was_typed(audited: Server, admin
     assert "not this one" not in json.dumps(entries(admin))
 
 
+def test_the_actor_of_a_sign_in_is_the_user(audited: Server, admin: httpx.Client) -> None:
+    entry = entries(admin, action="login")[0]
+    assert (entry["kind"], entry["actor"], entry["name"]) == ("person", entry["object"], entry["detail"]["email"])
+    assert entry["peer"] == "127.0.0.1"
+
+
 def test_what_a_token_did_is_told_apart_from_its_owner(audited: Server, admin: httpx.Client) -> None:
     made = admin.post("/api/tokens", json={"name": "by night", "scopes": ["enrol"]}).json()
     headers = {"Authorization": f"Bearer {made['token']}"}
