@@ -13,6 +13,7 @@ from nanny_ops.cli.credential import connect
 from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
+from nanny_ops.cli.value_format import join_first
 
 app = Noun("Approve, list, update and revoke agents.")
 COLUMNS: dict[str, Column] = {
@@ -72,14 +73,14 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     if policy is None:
         return []
     lists = ("operations", "modes", "targets", "scripts", "commands", "times")
-    words = [f"{name}: {_first(policy[name]) or 'none'}" for name in lists if policy.get(name) is not None]
+    hint = " (--json lists all)"
+    limits = {name: join_first(policy[name], 20, hint) for name in lists if policy.get(name) is not None}
     signed = f"signatures: {policy['signatures']}, {policy['threshold']} needed"
-    return [f"file: {policy['file'] or 'none'}", *(f"only {word}" for word in words), signed]
-
-
-def _first(names: list[str], limit: int = 20) -> str:
-    more = f" and {len(names) - limit} more (--json lists all)" if len(names) > limit else ""
-    return ", ".join(names[:limit]) + more
+    return [
+        f"file: {policy['file'] or 'none'}",
+        *(f"only {name}: {text or 'none'}" for name, text in limits.items()),
+        signed,
+    ]
 
 
 def describe_pause(agent: Mapping[str, Any]) -> str:

@@ -16,6 +16,7 @@ from nanny_ops.cli.credential import connect
 from nanny_ops.cli.live import Live, follow, playbook_line
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
+from nanny_ops.cli.value_format import join_first
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.playbook_run import GOOD_RUNS, PlaybookRun, RunStatus
@@ -181,9 +182,8 @@ def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool
     hosts = client.playbook_scope(order).hosts
     if not hosts:
         return
-    more = f" and {len(hosts) - HOSTS_SHOWN} more" if len(hosts) > HOSTS_SHOWN else ""
     number = "1 host" if len(hosts) == 1 else f"{len(hosts)} hosts"
-    message = f"Without --limit, '{order['playbook']}' may run on {number}: {', '.join(hosts[:HOSTS_SHOWN])}{more}."
+    message = f"Without --limit, '{order['playbook']}' may run on {number}: {join_first(hosts, HOSTS_SHOWN)}."
     if not (sys.stdin.isatty() and sys.stderr.isatty() if can_ask is None else can_ask):
         raise SettingsError(f"{message} Add --yes to run it there, or --limit with a host or group.")
     if not typer.confirm(f"{message} Run it?", err=True):

@@ -1,7 +1,7 @@
 """Format values for users: never as JSON, with readable times and sizes."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -40,6 +40,12 @@ def label(key: str) -> str:
 def moment(stamp: str | None) -> str:
     """Format a timestamp to the second, in UTC; None is empty."""
     return parse_stamp(stamp).strftime("%Y-%m-%d %H:%M:%S") if stamp else ""
+
+
+def join_first(names: Sequence[str], limit: int, hint: str = "") -> str:
+    """Join at most ``limit`` names and count the rest: ``a, b and 3 more``, followed by ``hint``."""
+    more = f" and {len(names) - limit} more{hint}" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + more
 
 
 def printable(text: str) -> str:

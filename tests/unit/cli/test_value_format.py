@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.cli.value_format import label, written
+from nanny_ops.cli.value_format import join_first, label, written
 
 
 @pytest.mark.parametrize(
@@ -34,3 +34,8 @@ def test_the_name_of_a_field() -> None:
         "kernel version",
         "memory",
     ]
+
+
+def test_names_beyond_the_limit_are_counted() -> None:
+    assert join_first(["a", "b"], 2, " (hint)") == "a, b"
+    assert join_first(["a", "b", "c"], 2, " (hint)") == "a, b and 1 more (hint)"
