@@ -4,10 +4,11 @@ import asyncio
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Query, Request, Response
+from fastapi import Body, Query, Request, Response
 
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import account as service
 from nanny_ops.control.services import user as people
@@ -19,7 +20,7 @@ from nanny_ops.control.store.user import User as Row
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.user import NewPassword, PasswordAnswer, User, UserChange, UserRequest
 
-router = APIRouter(prefix="/api/users", tags=["people"])
+router = Router(prefix="/api/users", tags=["people"])
 EXAMPLES: dict[str, Any] = {
     "an operator": {"value": {"email": "op@example.com", "role": "operator", "password": "a long pass phrase"}}
 }

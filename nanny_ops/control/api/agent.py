@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query, Response
+from fastapi import Query, Response
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsAnyone, AsPerson, Control, State
 from nanny_ops.control.services import agent as service
 from nanny_ops.control.services import breaker, policy
@@ -19,7 +20,7 @@ from nanny_ops.protocol.agent import AgentDetail
 from nanny_ops.protocol.enrollment import AgentStatus
 from nanny_ops.protocol.policy import PolicyReport
 
-router = APIRouter(tags=["agents"])
+router = Router(tags=["agents"])
 UNKNOWN: dict[int | str, dict[str, Any]] = {
     403: {"description": "The token belongs to another agent, or the role does not allow it"},
     404: {"description": "No such agent in your teams"},

@@ -1,13 +1,13 @@
 """The webhook for Prometheus Alertmanager."""
 
 import structlog
-from fastapi import APIRouter
 
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import alert as service
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 
-router = APIRouter(tags=["investigations"])
+router = Router(tags=["investigations"])
 log = structlog.get_logger()
 
 

@@ -3,17 +3,18 @@
 from datetime import datetime
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import audit as service
 from nanny_ops.control.store import audit as store
 from nanny_ops.protocol.audit import AuditEntry
 from nanny_ops.protocol.clock import micros, parse_stamp
 
-router = APIRouter(prefix="/api/audit", tags=["audit"])
+router = Router(prefix="/api/audit", tags=["audit"])
 ADMINS: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin"}}
 LINES: dict[int | str, dict[str, Any]] = {
     **ADMINS,

@@ -4,10 +4,11 @@ import json
 from functools import partial
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Header, Query, Request, Response
+from fastapi import Header, Query, Request, Response
 
 from nanny_ops.control.api import turn
 from nanny_ops.control.api.access import MAYBE_ANONYMOUS, AsAsker, AsListener, AsUser
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.run_stream import RETRY, STREAM, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.assistant.run_state import STEPS
@@ -19,7 +20,7 @@ from nanny_ops.protocol import run
 from nanny_ops.protocol.chat import ChatEvent, ChatEventType, ChatReceipt, ChatRequest, ChatSession
 from nanny_ops.protocol.clock import from_micros, stamp
 
-router = APIRouter(tags=["chat"], dependencies=[MAYBE_ANONYMOUS])
+router = Router(tags=["chat"], dependencies=[MAYBE_ANONYMOUS])
 ALL_CHATS = "*"
 Translation = tuple[ChatEventType, str, dict[str, Any]] | None
 

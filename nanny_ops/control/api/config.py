@@ -2,15 +2,16 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter, Body
+from fastapi import Body
 from pydantic import BaseModel, StrictInt
 
 from nanny_ops.control.api.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import runtime_setting as service
 from nanny_ops.control.services.runtime_setting import RuntimeSetting
 
-router = APIRouter(prefix="/api", tags=["settings"])
+router = Router(prefix="/api", tags=["settings"])
 
 
 class ConfigFeatures(BaseModel):

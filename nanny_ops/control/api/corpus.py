@@ -4,10 +4,11 @@ import asyncio
 from dataclasses import replace
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Depends, Query, Request, Response
+from fastapi import Depends, Query, Request, Response
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import corpus as service
 from nanny_ops.control.services import corpus_builtin
@@ -16,7 +17,7 @@ from nanny_ops.control.store import corpus as store
 from nanny_ops.errors import DataUnreadable
 from nanny_ops.protocol.corpus import Corpus, CorpusRequest, Document, Hit
 
-router = APIRouter(prefix="/api/corpus", tags=["corpus"])
+router = Router(prefix="/api/corpus", tags=["corpus"])
 CONFLICT: dict[int | str, dict[str, Any]] = {
     409: {"description": "The name is taken, a limit is reached, or it is built in"}
 }

@@ -1,10 +1,9 @@
 """Results of drain orders; users see these orders below ``/api/orders``."""
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.order import Route, add_routes
+from nanny_ops.control.api.router_loader import Router
 
-router = APIRouter(prefix="/api/drains", tags=["maintenance"])
+router = Router(prefix="/api/drains", tags=["maintenance"])
 
 add_routes(
     router,

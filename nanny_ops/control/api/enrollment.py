@@ -2,10 +2,11 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Body, Query, Request
+from fastapi import Body, Query, Request
 
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, person, set_caller
 from nanny_ops.control.services import enrollment as service
 from nanny_ops.control.services.limit import DEVICE_DECIDE, DEVICE_START
@@ -23,7 +24,7 @@ from nanny_ops.protocol.enrollment import (
 )
 from nanny_ops.protocol.metrics import Accepted
 
-router = APIRouter(tags=["enrolment"])
+router = Router(tags=["enrolment"])
 
 Command = DeviceAuthStart | Authorize | Deny | Register | RegisterWithToken | Refresh
 EXAMPLES: dict[str, Any] = {

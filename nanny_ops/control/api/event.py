@@ -3,12 +3,13 @@
 from functools import partial
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Header, Query, Request
+from fastapi import Header, Query, Request
 
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.problem import check_choice
 from nanny_ops.control.api.realtime import STREAM, position_of
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, Peer, is_still_authorized
 from nanny_ops.control.api.streams import SHARED_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.services import event as service
@@ -17,7 +18,7 @@ from nanny_ops.control.services.limit import Quota
 from nanny_ops.errors import RateLimited
 from nanny_ops.protocol.fleet import FleetEvent
 
-router = APIRouter(prefix="/api/proxmox/events", tags=["proxmox"])
+router = Router(prefix="/api/proxmox/events", tags=["proxmox"])
 #: Maximum open streams per user.
 PER_PERSON = 20
 LIMITED: dict[int | str, dict[str, Any]] = {

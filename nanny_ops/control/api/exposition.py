@@ -2,15 +2,16 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter, Query, Response
+from fastapi import Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import fleet
 from nanny_ops.control.services.exposition import exposition
 from nanny_ops.control.store.breaker import open_nodes
 
-router = APIRouter(prefix="/api/proxmox", tags=["proxmox"])
+router = Router(prefix="/api/proxmox", tags=["proxmox"])
 TEXT = {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The text format of Prometheus"}
 
 

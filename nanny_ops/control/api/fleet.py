@@ -3,10 +3,11 @@
 from collections.abc import Callable
 from typing import Annotated, Any, Literal, get_args
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.api.problem import check_choice
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import fleet
 from nanny_ops.control.store.database import Tx
@@ -17,7 +18,7 @@ from nanny_ops.protocol import fleet as wire
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.proxmox import GuestStatus, StorageStatus
 
-router = APIRouter(prefix="/api/proxmox", tags=["proxmox"])
+router = Router(prefix="/api/proxmox", tags=["proxmox"])
 UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "Not found in your teams"}}
 UNKNOWN_SCOPE: dict[int | str, dict[str, Any]] = {404: {"description": "No cluster or node of that name in your teams"}}
 Word = Annotated[str, Query(max_length=255)]

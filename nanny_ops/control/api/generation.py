@@ -3,17 +3,17 @@
 import asyncio
 from typing import Annotated, Any
 
-from fastapi import APIRouter
 from fastapi.responses import FileResponse
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control, outputs_of
 from nanny_ops.control.services import generation as service
 from nanny_ops.control.store import generation as store
 from nanny_ops.protocol.generation import ContentRequest, GeneratedContent, GenerationJob, GenerationStarted, LogRequest
 
-router = APIRouter(prefix="/api/generation", tags=["generation"])
+router = Router(prefix="/api/generation", tags=["generation"])
 CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "The team has too many jobs or records"}}
 MEDIA_TYPES = {".md": "text/markdown", ".yml": "application/yaml", ".jsonl": "application/x-ndjson"}
 FILE: dict[int | str, dict[str, Any]] = {

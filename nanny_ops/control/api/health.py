@@ -2,13 +2,14 @@
 
 from typing import Any
 
-from fastapi import APIRouter, Request, Response
+from fastapi import Request, Response
 from fastapi.responses import JSONResponse
 from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from pydantic import BaseModel
 
 from nanny_ops import __version__
 from nanny_ops.control.api import browser
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control, State, person
 from nanny_ops.control.services.dependency import Checker, DependencyReport, check_database
 from nanny_ops.protocol.clock import stamp
@@ -35,7 +36,7 @@ class Readiness(BaseModel):
     checks: dict[str, str]
 
 
-router = APIRouter(tags=["health"])
+router = Router(tags=["health"])
 RETRY = {"Retry-After": "5"}
 
 

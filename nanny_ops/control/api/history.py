@@ -2,15 +2,16 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.metrics import Instant
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import fleet, history
 from nanny_ops.control.services.principal import Person
 from nanny_ops.protocol.fleet import UsageHistory
 
-router = APIRouter(prefix="/api/proxmox", tags=["proxmox"])
+router = Router(prefix="/api/proxmox", tags=["proxmox"])
 REFUSALS: dict[int | str, dict[str, Any]] = {
     404: {"description": "No such object in your teams"},
     422: {"description": "Invalid parameter; 'details' names it"},

@@ -2,15 +2,16 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query, Response
+from fastapi import Query, Response
 from pydantic_core import to_json
 
 from nanny_ops.control.api.page import Listed
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import host as service
 from nanny_ops.protocol.host import DEFAULT_LIMIT, MAX_LIMIT, HostRow
 
-router = APIRouter(prefix="/api/hosts", tags=["hosts"])
+router = Router(prefix="/api/hosts", tags=["hosts"])
 LIST_RESPONSES: dict[int | str, dict[str, Any]] = {200: {"model": Listed[HostRow]}}
 
 

@@ -2,17 +2,18 @@
 
 from typing import Any
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.middleware import BODY_CAP
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.request_body import Record, read
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control
 from nanny_ops.control.services import inventory as service
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
 
-router = APIRouter(prefix="/api/proxmox", tags=["proxmox"], responses=FLAT)
+router = Router(prefix="/api/proxmox", tags=["proxmox"], responses=FLAT)
 REPORT = Record(
     InventoryReport,
     {

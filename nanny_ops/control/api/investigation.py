@@ -5,7 +5,7 @@ from dataclasses import asdict
 from typing import Annotated, Any, Literal, TypeVar
 
 import msgspec
-from fastapi import APIRouter, Body, Path, Query, Response
+from fastapi import Body, Path, Query, Response
 from fastapi.responses import JSONResponse
 from pydantic import TypeAdapter, ValidationError
 
@@ -13,6 +13,7 @@ from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.order import Key, Route, add_routes, list_orders, place_order
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.problem import FLAT, from_validation
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsAnyone, AsPerson, Control
 from nanny_ops.control.services import investigation as service
 from nanny_ops.control.services import operation as operations
@@ -35,7 +36,7 @@ from nanny_ops.protocol.investigation import (
 from nanny_ops.protocol.operation import Outcome, Status
 
 T = TypeVar("T")
-router = APIRouter(prefix="/api/investigations", tags=["investigations"])
+router = Router(prefix="/api/investigations", tags=["investigations"])
 REQUEST, TURN = TypeAdapter(InvestigationRequest), TypeAdapter(InvestigationTurn)
 #: The model that a completion names if its turn names none; the settings decide who answers.
 DEFAULT_MODEL = "tensorzero::function_name::diagnose_and_heal"

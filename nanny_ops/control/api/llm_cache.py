@@ -2,15 +2,15 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter
 from pydantic import BaseModel, Field, StrictBool
 
 from nanny_ops.control.api.access import AsUser
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import llm_cache as service
 from nanny_ops.protocol.llm_cache import CacheChanged, CacheCleared, CacheStats, ModelConfig
 
-router = APIRouter(prefix="/api/llm-cache", tags=["model cache"])
+router = Router(prefix="/api/llm-cache", tags=["model cache"])
 
 
 class CacheToggle(BaseModel):

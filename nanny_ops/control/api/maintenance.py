@@ -2,16 +2,17 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.order import Key, Route, add_routes, strict
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import maintenance as service
 from nanny_ops.control.services.principal import Person
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
 
-router = APIRouter(prefix="/api/maintenances", tags=["maintenance"])
+router = Router(prefix="/api/maintenances", tags=["maintenance"])
 EXAMPLES: dict[str, Any] = {
     "the plan": {"value": {"nodes": ["pve1", "pve2"], "policy": {"mode": "dry-run"}}},
     "patch two nodes": {"value": {"nodes": ["pve1", "pve2"], "policy": {"mode": "apply"}, "restart_containers": True}},

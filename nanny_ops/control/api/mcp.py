@@ -4,14 +4,15 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from importlib import import_module
 
-from fastapi import APIRouter, Request, Response
+from fastapi import Request, Response
 from starlette.types import Message, Receive, Scope, Send
 
 from nanny_ops.control.api import browser, request_body
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.tool import Tools
 from nanny_ops.errors import NotFound
 
-router = APIRouter(include_in_schema=False)
+router = Router(include_in_schema=False)
 
 
 class _Delegated(Response):

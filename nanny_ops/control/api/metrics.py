@@ -4,7 +4,7 @@ from datetime import datetime
 from functools import partial
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query, Request, Response
+from fastapi import Query, Request, Response
 from pydantic import RootModel
 from starlette.types import Receive, Scope, Send
 
@@ -12,6 +12,7 @@ from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.page import Listed
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.request_body import Record, read, read_of
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State, bearer, set_dialect
 from nanny_ops.control.services import agent as agents
 from nanny_ops.control.services import metrics as service
@@ -20,7 +21,7 @@ from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.legacy import GUIDE
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 
-router = APIRouter(tags=["metrics"])
+router = Router(tags=["metrics"])
 READING = Record(
     SystemMetrics,
     {

@@ -2,9 +2,8 @@
 
 from typing import Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.notifications import message, outbox, sender
 from nanny_ops.control.notifications import target as service
@@ -18,7 +17,7 @@ from nanny_ops.protocol.notification import (
     NotificationTarget,
 )
 
-router = APIRouter(prefix="/api/notifications", tags=["notifications"])
+router = Router(prefix="/api/notifications", tags=["notifications"])
 CONFLICT: dict[int | str, dict[str, Any]] = {
     409: {"description": "The name is taken, a limit is reached, or the URL is lost"}
 }

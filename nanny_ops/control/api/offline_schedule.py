@@ -2,15 +2,16 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Body
+from fastapi import Body
 
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control
 from nanny_ops.control.services import offline_schedule as service
 from nanny_ops.protocol.offline_schedule import PATH, OfflineScheduleRequest, OfflineStart, SignedSchedule
 from nanny_ops.protocol.operation import AckAnswer
 
-router = APIRouter(prefix=PATH, tags=["schedules"])
+router = Router(prefix=PATH, tags=["schedules"])
 FIRST: dict[str, Any] = {"the first request": {"value": {"version": ""}}}
 START: dict[str, Any] = {"a start": {"value": {"claim": "5f1c0b7e9a2d4c36", "started_at": "2027-01-02T01:00:07Z"}}}
 

@@ -2,13 +2,10 @@
 
 import json
 import re
-from collections.abc import Iterable
 from typing import Any
 
 from fastapi import FastAPI
 from fastapi.openapi.utils import get_openapi
-from fastapi.routing import APIRoute
-from starlette.routing import BaseRoute
 
 from nanny_ops.control.api.problem import FLAT
 
@@ -46,23 +43,10 @@ def install(app: FastAPI) -> None:
         if app.openapi_schema is None:
             app.state.routers.load_all()
             document = get_openapi(title=app.title, version=app.version, summary=app.summary, routes=app.routes)
-            app.openapi_schema = complete(_with_short_ids(document, app.routes))
+            app.openapi_schema = complete(document)
         return app.openapi_schema
 
     app.openapi = openapi  # type: ignore[method-assign]  # FastAPI's documented way
-
-
-def _with_short_ids(document: dict[str, Any], routes: Iterable[BaseRoute]) -> dict[str, Any]:
-    """Name each operation after its function, list_guests; FastAPI appends path and method to ids and titles."""
-    names = {route.unique_id: route.operation_id or route.name for route in routes if isinstance(route, APIRoute)}
-    names |= {old.title().replace("_", " "): new.title().replace("_", " ") for old, new in names.items()}
-    text = re.sub(
-        r'(operationId": "|Body_|"Response )([^"]+)',
-        lambda found: found[1] + names.get(found[2], found[2]),
-        json.dumps(document),
-    )
-    renamed: dict[str, Any] = json.loads(text)
-    return renamed
 
 
 def complete(document: dict[str, Any]) -> dict[str, Any]:

@@ -2,9 +2,10 @@
 
 from typing import Annotated, Any, Literal
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State
 from nanny_ops.control.services import lease
 from nanny_ops.control.services import operation as service
@@ -12,7 +13,7 @@ from nanny_ops.control.services.capacity import bounds_of
 from nanny_ops.errors import Forbidden, TargetBusy
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, Renew
 
-router = APIRouter(tags=["operations"], responses=FLAT)
+router = Router(tags=["operations"], responses=FLAT)
 ANSWERS: dict[int | str, dict[str, Any]] = {
     403: {"description": "Another agent's operation"},
     404: {"description": "No such operation"},

@@ -13,6 +13,7 @@ from pydantic import Field
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.page import Listed, Page, Paging
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, Control, State
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import order as service
@@ -26,7 +27,7 @@ from nanny_ops.protocol.operation import AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult, OrderResultAnswer
 from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
 
-router = APIRouter(prefix="/api/orders", tags=["orders"])
+router = Router(prefix="/api/orders", tags=["orders"])
 Responses = Mapping[int | str, dict[str, Any]]
 #: Maximum length of an Idempotency-Key.
 KEY_LENGTH = 255

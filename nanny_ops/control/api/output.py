@@ -7,10 +7,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Header, Query, Response
+from fastapi import Header, Query, Response
 from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, Control, outputs_of
 from nanny_ops.control.services import audit
 from nanny_ops.control.services import patch as patches
@@ -20,7 +21,7 @@ from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import stamp_micros
 from nanny_ops.protocol.operation import ENDED, OutputChunk, Status
 
-router = APIRouter(tags=["output"])
+router = Router(tags=["output"])
 #: Bytes read from disk at once.
 PIECE = 64 * 1024
 RANGE = re.compile(r"bytes=(\d{1,18})-(\d{1,18})?")

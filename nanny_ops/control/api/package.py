@@ -2,15 +2,16 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query, Response
+from fastapi import Query, Response
 
 from nanny_ops.control.api.page import Listed
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import package as service
 from nanny_ops.control.store.package import PackageFilter
 from nanny_ops.protocol.fleet import PackageRow
 
-router = APIRouter(prefix="/api/packages", tags=["packages"])
+router = Router(prefix="/api/packages", tags=["packages"])
 Word = Annotated[str | None, Query(min_length=1, max_length=255)]
 
 

@@ -4,9 +4,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import package_exception as service
 from nanny_ops.control.store import package_exception as store
@@ -14,7 +15,7 @@ from nanny_ops.control.store.package_exception import HeldPackage
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
 
-router = APIRouter(prefix="/api/package-exceptions", tags=["patches"])
+router = Router(prefix="/api/package-exceptions", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
     "the whole team": {"value": {"package": "containerd", "reason": "1.7.29 breaks Docker in containers"}},
     "all guests with a tag": {

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 from fastapi import Request as HttpRequest
 from pydantic import TypeAdapter, ValidationError
 from starlette.types import Receive, Scope, Send
@@ -20,6 +20,7 @@ from nanny_ops.control.api.order import (
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.problem import from_validation
 from nanny_ops.control.api.request_body import read_of
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.api.state import person as asking
 from nanny_ops.control.services import patch as service
@@ -27,7 +28,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
 
-router = APIRouter(prefix="/api/patches", tags=["patches"])
+router = Router(prefix="/api/patches", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
     "dry run in a container": {"value": {"agent_id": "agent-123", "mode": "dry-run", "lxc_id": "lxc-100"}},
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},

@@ -4,18 +4,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Header, Response
+from fastapi import Body, Header, Response
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.order import KEY_LENGTH
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_batch as service
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 
-router = APIRouter(prefix="/api/patch-batches", tags=["patches"])
+router = Router(prefix="/api/patch-batches", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
     "guests with a tag, except one": {
         "value": {"order": {"mode": "dry-run"}, "select": {"tags": ["web"]}, "exclude": {"vmids": [100]}, "dry": True}

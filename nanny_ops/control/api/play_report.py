@@ -3,16 +3,17 @@
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Header, Query, Response
+from fastapi import Body, Header, Query, Response
 
 from nanny_ops.control.api.order import KEY_LENGTH
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import play_report as service
 from nanny_ops.control.store import play_report as store
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReport, PlayReportDetail, PlayReportRequest
 
-router = APIRouter(prefix="/api/play-reports", tags=["playbooks"])
+router = Router(prefix="/api/play-reports", tags=["playbooks"])
 EXAMPLES: dict[str, Any] = {
     "drift of one host": {
         "value": {

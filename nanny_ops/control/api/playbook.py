@@ -3,15 +3,14 @@
 import asyncio
 from typing import Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.playbook import Playbook
 
-router = APIRouter(prefix="/api/playbooks", tags=["playbooks"])
+router = Router(prefix="/api/playbooks", tags=["playbooks"])
 ABSENT: dict[int | str, dict[str, Any]] = {
     503: {"description": "Ansible is not installed; the message says what to do"}
 }

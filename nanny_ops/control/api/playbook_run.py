@@ -4,12 +4,13 @@ import asyncio
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, cast
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 
 from nanny_ops.control.api.order import Key, cancel_order_as, list_orders
 from nanny_ops.control.api.output import HEADERS, PIECE
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
 from nanny_ops.control.api.playbook import ABSENT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.control.playbooks.secret_file import require_readable
@@ -20,7 +21,7 @@ from nanny_ops.control.services.playbook import KIND
 from nanny_ops.errors import NotFound, Unavailable
 from nanny_ops.protocol.playbook_run import PlaybookRun, PlaybookRunEvent, PlaybookRunRequest, PlaybookScope, RunStatus
 
-router = APIRouter(prefix="/api/playbook-runs", tags=["playbooks"])
+router = Router(prefix="/api/playbook-runs", tags=["playbooks"])
 EXAMPLES: dict[str, Any] = {
     "a check": {"value": {"playbook": "facts", "check": True}},
     "a host without agent": {

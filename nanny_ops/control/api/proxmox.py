@@ -4,18 +4,19 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 
 from nanny_ops.control.api.limit import add_quota_headers, refusal
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.request_body import Record, read_of
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State
 from nanny_ops.control.services import proxmox as service
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
-router = APIRouter(prefix="/api/proxmox", tags=["proxmox"], responses=FLAT)
+router = Router(prefix="/api/proxmox", tags=["proxmox"], responses=FLAT)
 CLUSTER = Record(ClusterReport, {"cluster_name": "lab", "cluster_id": "lab-1", "nodes": 3, "quorate": 1, "version": 7})
 NODE = Record(
     NodeReport,

@@ -2,10 +2,11 @@
 
 from typing import TYPE_CHECKING, Annotated, Any
 
-from fastapi import APIRouter, Body, Response
+from fastapi import Body, Response
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.order import Route, add_routes, strict
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import prune as service
 from nanny_ops.protocol.prune import PruneRequest, Pruning
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 else:
     Request = strict(PruneRequest)
 
-router = APIRouter(prefix="/api/prunes", tags=["snapshots"])
+router = Router(prefix="/api/prunes", tags=["snapshots"])
 EXAMPLES: dict[str, Any] = {
     "a preview with the configured limits": {"value": {"dry": True}},
     "all but the newest of a cluster": {"value": {"cluster": "lab", "keep": 1}},

@@ -3,11 +3,12 @@
 import re
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Header, Request, Response
+from fastapi import Header, Request, Response
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, Peer, State, peer_of, session
 from nanny_ops.control.api.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.services import duplicate
@@ -17,7 +18,7 @@ from nanny_ops.control.services.principal import HostAgent, is_legacy
 from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
 from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
 
-router = APIRouter(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
+router = Router(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
 #: The format of the event ids that the server sends.
 SEQUENCE = re.compile(r"[0-9]{1,18}")
 #: Maximum open streams without a subscription per address.

@@ -2,12 +2,11 @@
 
 from typing import Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.order import Route, add_routes
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.protocol.reboot import Reboot
 
-router = APIRouter(prefix="/api/reboots", tags=["reboots"])
+router = Router(prefix="/api/reboots", tags=["reboots"])
 EXAMPLES: dict[str, Any] = {
     "a container": {"value": {"agent_id": "agent-123", "lxc_id": "lxc-100", "reason": "new libc"}},
     "the host": {"value": {"agent_id": "agent-123", "timeout_seconds": 900}},

@@ -2,15 +2,14 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import reference as service
 from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
 
-router = APIRouter(prefix="/api/references", tags=["references"])
+router = Router(prefix="/api/references", tags=["references"])
 CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "The name is taken, or the team has too many"}}
 
 

@@ -7,11 +7,12 @@ import tempfile
 from collections.abc import AsyncIterator, Iterator
 from typing import Annotated, Any, BinaryIO
 
-from fastapi import APIRouter, Body, Header, Request, Response
+from fastapi import Body, Header, Request, Response
 from fastapi.responses import StreamingResponse
 from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.signature import REFUSED, SIGNED, NewSignature
 from nanny_ops.control.api.state import AsAnyone, AsPerson, Control, State
 from nanny_ops.control.services import release as service
@@ -21,7 +22,7 @@ from nanny_ops.errors import BadRequest, TooLarge, Unavailable
 from nanny_ops.protocol.release import ARCHIVE_CAP, Release
 from nanny_ops.protocol.signature import ScriptSignatures
 
-router = APIRouter(prefix="/api/releases", tags=["releases"])
+router = Router(prefix="/api/releases", tags=["releases"])
 #: Seconds that one upload may take.
 UPLOAD_TIMEOUT = 1800
 RANGE = re.compile(r"bytes=(\d{1,12})-")

@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 from pydantic import TypeAdapter, ValidationError
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.api.problem import FLAT, from_validation
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State, outputs_of
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import result as service
@@ -21,7 +22,7 @@ from nanny_ops.errors import BadRequest, TooLarge, Unavailable, ValidationFailed
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.patch import ResultMetadata
 
-router = APIRouter(prefix="/api/patches", tags=["patches"], responses=FLAT)
+router = Router(prefix="/api/patches", tags=["patches"], responses=FLAT)
 #: Bytes of the part ``metadata``, which is read into memory.
 METADATA_CAP = 8 * 1024 * 1024
 #: Bytes of the headers of one part.

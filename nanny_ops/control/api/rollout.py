@@ -3,13 +3,14 @@
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Header, Query, Response
+from fastapi import Body, Header, Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.exposition import TEXT
 from nanny_ops.control.api.order import KEY_LENGTH
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import order, patch_option, request_key, rollout_action, rollout_metrics, rollout_view
 from nanny_ops.control.services import rollout as service
@@ -26,7 +27,7 @@ from nanny_ops.protocol.rollout import (
     TargetState,
 )
 
-router = APIRouter(prefix="/api/rollouts", tags=["rollouts"])
+router = Router(prefix="/api/rollouts", tags=["rollouts"])
 EXAMPLES: dict[str, Any] = {
     "a canary, then the rest": {
         "value": {

@@ -7,6 +7,7 @@ they are, since ``include_router`` would build each a second time. The app's def
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from importlib import import_module
+from typing import Any
 
 from fastapi import APIRouter, FastAPI
 from starlette.types import Receive, Scope, Send
@@ -17,6 +18,14 @@ from nanny_ops.control.api.state import State
 #: An endpoint of a hot path, called without the framework; a module lists them in ``DIRECT`` by method and path.
 Direct = Callable[[State, Scope, Receive, Send], Awaitable[None]]
 _SECTION = re.compile(r"(?:/api(?=/))?/[^/]*")
+
+
+class Router(APIRouter):
+    """A router whose operation ids are the names of its functions; FastAPI's default appends path and method."""
+
+    def __init__(self, **options: Any) -> None:
+        """Take the options of APIRouter."""
+        super().__init__(generate_unique_id_function=lambda route: route.name, **options)
 
 
 def section_of(path: str) -> str:

@@ -2,11 +2,12 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Depends, Header, Request, Response
+from fastapi import Depends, Header, Request, Response
 
 from nanny_ops.control.api import turn
 from nanny_ops.control.api.access import INVALID_IS_400, AsAsker, AsUser, count_request
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.run_chunk import Chunks
 from nanny_ops.control.api.run_stream import STREAM, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.api.state import Control, State, reader
@@ -33,7 +34,7 @@ from nanny_ops.protocol.run import (
     ThreadRuns,
 )
 
-router = APIRouter(prefix="/api/agent", tags=["runs"])
+router = Router(prefix="/api/agent", tags=["runs"])
 Responses = dict[int | str, dict[str, Any]]
 Key = Annotated[str, Header(alias="Idempotency-Key", max_length=255)]
 CREATE_RESPONSES: Responses = {

@@ -7,10 +7,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Depends, Query, Request, Response
+from fastapi import Body, Depends, Query, Request, Response
 
 from nanny_ops.control.api import state
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.api.window import Key, Named
 from nanny_ops.control.services import patch_option, schedule_calendar, schedule_view
@@ -28,7 +29,7 @@ from nanny_ops.protocol.schedule import (
     ScheduleRunRequest,
 )
 
-router = APIRouter(prefix="/api/schedules", tags=["schedules"])
+router = Router(prefix="/api/schedules", tags=["schedules"])
 EXAMPLES: dict[str, Any] = {
     "security updates of web servers": {
         "value": {

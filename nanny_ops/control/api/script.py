@@ -3,10 +3,11 @@
 from dataclasses import asdict, dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAnyone, AsPerson, Control
 from nanny_ops.control.services import script as service
 from nanny_ops.control.services import signature
@@ -14,7 +15,7 @@ from nanny_ops.control.store import script as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.patch import ScriptDigest, ScriptUpload, ScriptVersion
 
-router = APIRouter(prefix="/api", tags=["scripts"])
+router = Router(prefix="/api", tags=["scripts"])
 EXAMPLES: dict[str, Any] = {
     "a script": {"value": {"name": "list-only", "content": "#!/bin/sh\necho '[]'\n", "description": "Does nothing."}}
 }

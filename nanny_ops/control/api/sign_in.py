@@ -5,13 +5,14 @@ from dataclasses import asdict
 from typing import Annotated, Any
 from urllib.parse import urlencode
 
-from fastapi import APIRouter, Depends, Query, Request
+from fastapi import Depends, Query, Request
 from fastapi.responses import RedirectResponse
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.api.limit import admit
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control, Peer, set_caller, state_of
 from nanny_ops.control.api.user import set_session_cookie
 from nanny_ops.control.services import identity as identities
@@ -21,7 +22,7 @@ from nanny_ops.control.settings import is_loopback, origin_of
 from nanny_ops.errors import BadRequest, Forbidden, ValidationFailed
 from nanny_ops.protocol.user import SessionTokens
 
-router = APIRouter(prefix="/api/auth", tags=["people"])
+router = Router(prefix="/api/auth", tags=["people"])
 #: The cookie that holds a sign-in while the browser is at the provider, and the seconds that this may take.
 ATTEMPT, ATTEMPT_LIFETIME = "nanny_sign_in", 600
 Parameter = Annotated[str, Query(max_length=4096)]

@@ -3,8 +3,9 @@
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Response
+from fastapi import Body, Response
 
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAnyone, AsPerson, Control
 from nanny_ops.control.services import signature as service
 from nanny_ops.protocol.signature import (
@@ -15,7 +16,7 @@ from nanny_ops.protocol.signature import (
     SigningKeyUpload,
 )
 
-router = APIRouter(prefix="/api", tags=["signatures"])
+router = Router(prefix="/api", tags=["signatures"])
 NAME = "9f2feb0f1ef425b292f2f94bc8482494"
 TEXT = "A" * 86 + "=="
 SIGNED: dict[str, Any] = {"a signature": {"value": {"key_id": NAME, "signature": TEXT}}}

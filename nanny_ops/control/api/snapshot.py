@@ -3,9 +3,10 @@
 from datetime import timedelta
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import snapshot as service
 from nanny_ops.control.store.snapshot import EXISTING_STATES, Filter
@@ -13,7 +14,7 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
 
-router = APIRouter(prefix="/api/snapshots", tags=["snapshots"])
+router = Router(prefix="/api/snapshots", tags=["snapshots"])
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such snapshot"}}
 
 

@@ -1,12 +1,13 @@
 """Redirect browsers from ``/`` to the console; other clients get status 404."""
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 from fastapi.responses import RedirectResponse
 
 from nanny_ops.control.api.browser import HOME_PAGE
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.errors import NotFound
 
-router = APIRouter()
+router = Router()
 
 
 @router.get("/", include_in_schema=False)

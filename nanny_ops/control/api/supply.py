@@ -2,16 +2,17 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Body, Response
+from fastapi import Body, Response
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import supply as service
 from nanny_ops.control.store import supply as store
 from nanny_ops.protocol.supply import SupplyOption, SupplyRequest
 
-router = APIRouter(prefix="/api/supply-catalog", tags=["assistant"])
+router = Router(prefix="/api/supply-catalog", tags=["assistant"])
 EXAMPLE = {"name": "pve1", "type": "node", "specifications": {}, "pricing": {"hourly_rate": 0.4, "currency": "EUR"}}
 OptionBody = Annotated[SupplyRequest, Body(examples=[EXAMPLE])]
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such option"}}

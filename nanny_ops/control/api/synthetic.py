@@ -2,15 +2,16 @@
 
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.access import INVALID_IS_400, AsUser
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import corpus_builtin, generation
 from nanny_ops.control.services import synthetic as service
 from nanny_ops.protocol.synthetic import SyntheticPreview, SyntheticRequest, SyntheticStarted, SyntheticStatus
 
-router = APIRouter(prefix="/api/synthetic", tags=["synthetic data"])
+router = Router(prefix="/api/synthetic", tags=["synthetic data"])
 CONFLICT: dict[int | str, dict[str, Any]] = {409: {"description": "A limit is reached, or the job has ended"}}
 
 

@@ -4,10 +4,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Query, Response
+from fastapi import Body, Query, Response
 
 from nanny_ops.control.api.account import rights_changed
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State, outputs_of
 from nanny_ops.control.services import team as service
 from nanny_ops.control.services import team_key as keys
@@ -24,7 +25,7 @@ from nanny_ops.protocol.team import (
     TeamRequest,
 )
 
-router = APIRouter(prefix="/api", tags=["teams"])
+router = Router(prefix="/api", tags=["teams"])
 EXAMPLES: dict[str, Any] = {"a team": {"value": {"name": "lab"}}}
 ROLES: dict[str, Any] = {"may order patches": {"value": {"role": "operator"}}}
 MOVES: dict[str, Any] = {

@@ -3,16 +3,15 @@
 from dataclasses import replace
 from typing import Annotated, Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.access import AsUser
 from nanny_ops.control.api.envelope import Envelope, Slice, slice_dependency
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import thread as service
 from nanny_ops.control.store import thread as store
 from nanny_ops.protocol.thread import Message, Thread, ThreadArchived, ThreadMessages, ThreadRequest
 
-router = APIRouter(prefix="/api/threads", tags=["threads"])
+router = Router(prefix="/api/threads", tags=["threads"])
 MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "Another person's thread"},
     404: {"description": "No such thread"},

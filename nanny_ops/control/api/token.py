@@ -3,9 +3,10 @@
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Query
+from fastapi import Body, Query
 
 from nanny_ops.control.api.page import IdPrefix, Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import token as service
 from nanny_ops.control.services.principal import Person
@@ -13,7 +14,7 @@ from nanny_ops.control.services.token import FLEET, OWN
 from nanny_ops.control.store import token as store
 from nanny_ops.protocol.token import EnrollmentTokenRequest, Token, TokenIssued, TokenRequest
 
-router = APIRouter(prefix="/api", tags=["tokens"])
+router = Router(prefix="/api", tags=["tokens"])
 FLEET_EXAMPLES: dict[str, Any] = {
     "ten nodes of one rack": {
         "value": {"name": "rack 4", "max_uses": 10, "ranges": ["192.0.2.0/24"], "tags": ["rack4"], "expires_in": 3600}

@@ -3,11 +3,12 @@
 from dataclasses import asdict, dataclass
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Body, Depends, Request
+from fastapi import Body, Depends, Request
 
 from nanny_ops.control.api import turn
 from nanny_ops.control.api.access import count_request
 from nanny_ops.control.api.limit import admit
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import reader, state_of
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.run_state import Context
@@ -18,7 +19,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, ToolInfo, ToolResult
 from nanny_ops.protocol.run import AgentAnswer
 
-router = APIRouter(prefix="/api/tools", tags=["assistant"])
+router = Router(prefix="/api/tools", tags=["assistant"])
 Arguments = Annotated[
     dict[str, Any] | None, Body(examples=[{"tags": ["prod"]}], description="See the tool's input_schema")
 ]

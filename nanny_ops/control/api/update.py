@@ -2,12 +2,11 @@
 
 from typing import Any
 
-from fastapi import APIRouter
-
 from nanny_ops.control.api.order import Route, add_routes
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.protocol.update import Update
 
-router = APIRouter(prefix="/api/updates", tags=["updates"])
+router = Router(prefix="/api/updates", tags=["updates"])
 EXAMPLES: dict[str, Any] = {"to the newest": {"value": {"agent_id": "agent-123"}}}
 RESULTS: dict[str, Any] = {"done": {"value": {"outcome": "ok", "version": "1.2.3"}}}
 MISSING: dict[int | str, dict[str, Any]] = {

@@ -2,14 +2,15 @@
 
 from typing import Annotated
 
-from fastapi import APIRouter, Query
+from fastapi import Query
 
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import upkeep as service
 from nanny_ops.protocol.upkeep import Support, UpkeepRow, UpkeepState
 
-router = APIRouter(prefix="/api/upkeep", tags=["upkeep"])
+router = Router(prefix="/api/upkeep", tags=["upkeep"])
 
 
 @router.get("")

@@ -3,12 +3,13 @@
 from datetime import datetime
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Form, Request
+from fastapi import Form, Request
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.access import count_request
 from nanny_ops.control.api.limit import add_quota_headers, admit
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import (
     AsPerson,
     AsSession,
@@ -31,7 +32,7 @@ from nanny_ops.control.store import user as users
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.user import CurrentUser, LoginAnswer, SessionTokens
 
-router = APIRouter(prefix="/api", tags=["people"])
+router = Router(prefix="/api", tags=["people"])
 
 
 class Credentials(BaseModel):

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any
 
-from fastapi import APIRouter, Depends, Header, Request, Response
+from fastapi import Depends, Header, Request, Response
 from msgspec import to_builtins
 from starlette.types import Receive, Scope, Send
 
@@ -20,6 +20,7 @@ from nanny_ops.control.api.event import PER_PERSON
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.realtime import STREAM, position_of
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
 from nanny_ops.control.api.streams import (
     HEADERS,
@@ -41,7 +42,7 @@ from nanny_ops.errors import NannyError, RateLimited
 from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS
 from nanny_ops.protocol.watch import CLOSED, END, JobSteps, WatchClosed
 
-router = APIRouter(tags=["watch"])
+router = Router(tags=["watch"])
 #: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
 #: two reads, for a batch and for a single order.
 POLL_INTERVAL, MIN_BATCH_INTERVAL, MIN_INTERVAL = 2.0, 1.0, 0.25

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from base64 import urlsafe_b64decode
 
-from fastapi import APIRouter, Request
+from fastapi import Request
 from pydantic import BaseModel
 from starlette.requests import HTTPConnection
 from starlette.types import Receive, Scope, Send
@@ -13,6 +13,7 @@ from nanny_ops.control.api import browser
 from nanny_ops.control.api import socket_frame as frames
 from nanny_ops.control.api.access import AsUser
 from nanny_ops.control.api.address import API_VERSION
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.socket_connection import Connection, identify
 from nanny_ops.control.api.socket_frame import Close
 from nanny_ops.control.api.socket_hub import Hub
@@ -27,7 +28,7 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store.audit_actor import CALLER
 from nanny_ops.errors import BadRequest, Forbidden, TokenInvalid, TokenMissing, Unavailable
 
-router = APIRouter(tags=["conversations"])
+router = Router(tags=["conversations"])
 SUBPROTOCOL = "jwt."
 #: Seconds that events of a running run wait for a new connection's ``resume``, and that a client gets to read the rest.
 RESUME_WAIT, CLOSE_WAIT = 0.5, 10.0

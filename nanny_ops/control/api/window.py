@@ -4,9 +4,10 @@ import asyncio
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
-from fastapi import APIRouter, Body, Path, Query, Response
+from fastapi import Body, Path, Query, Response
 
 from nanny_ops.control.api.page import Listed, Paging
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import occurrence, window_calendar
 from nanny_ops.control.services import window as service
@@ -16,7 +17,7 @@ from nanny_ops.control.store import window as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
-router = APIRouter(prefix="/api/windows", tags=["schedules"])
+router = Router(prefix="/api/windows", tags=["schedules"])
 EXAMPLES: dict[str, Any] = {
     "Saturday night, except on holidays": {
         "value": {

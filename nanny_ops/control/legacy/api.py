@@ -5,11 +5,12 @@ from collections.abc import Mapping
 from typing import Any
 
 import structlog
-from fastapi import APIRouter, Request, Response
+from fastapi import Request, Response
 
 from nanny_ops.control.api import result
 from nanny_ops.control.api.operation import to_answer
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsAnyone, Control, outputs_of
 from nanny_ops.control.legacy import order as orders
 from nanny_ops.control.legacy import reboot as reboots
@@ -24,7 +25,7 @@ from nanny_ops.control.store.output import Stream
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
 
-router = APIRouter(tags=["older agents"], responses=FLAT)
+router = Router(tags=["older agents"], responses=FLAT)
 log = structlog.get_logger()
 #: Bytes at the end of an output that are searched for the list of packages.
 TAIL = 8 * 1024 * 1024
