@@ -76,8 +76,8 @@ def verify(
         known = not contains or database.read_now(lambda tx: store.has_hash(tx, contains.strip().lower()))
     finally:
         database.close()
-    if found.wrong:
-        typer.echo(f"Entry {found.seq} {found.wrong}. The {found.rows} before it are valid.")
+    if found.problem:
+        typer.echo(f"Entry {found.seq} {found.problem}. The {found.rows} before it are valid.")
         raise typer.Exit(BROKEN)
     if not known:
         typer.echo(f"The {found.rows} entries are valid, but none has the hash {contains}.")

@@ -81,7 +81,7 @@ def chat_loop(context: typer.Context, thread: InThread = "", latest: Continue = 
             if line.lower() in {"/quit", "/exit", "quit", "exit"}:
                 break
             try:
-                conversation.take(line)
+                conversation.handle_line(line)
             except Unauthorized:
                 raise
             except NannyError as error:
@@ -103,7 +103,7 @@ class Conversation:
         self._client, self._thread_id = client, thread_id
         self._plan: AgentAnswer | None = None
 
-    def take(self, line: str) -> None:
+    def handle_line(self, line: str) -> None:
         """Decide the plan, start afresh, or ask."""
         word, plan = line.lower(), self._plan
         if plan is not None and word in {"y", "yes", "n", "no"}:

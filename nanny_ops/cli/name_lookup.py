@@ -58,8 +58,8 @@ def find_agent(client: Client, name: str) -> dict[str, Any]:
     if exact := [agent for agent in known if agent["agent_id"] == name]:
         return exact[0]
     found = [agent for agent in known if agent["hostname"] == name and agent["status"] != "revoked"]
-    if not found and (whole := match(name, (agent["agent_id"] for agent in known))):
-        found = [agent for agent in known if agent["agent_id"] == whole]
+    if not found and (full_id := match(name, (agent["agent_id"] for agent in known))):
+        found = [agent for agent in known if agent["agent_id"] == full_id]
     if not found:
         raise NotFound(f"There is no agent '{name}'; 'nanny-ops agent list' shows all.")
     if len(found) > 1:

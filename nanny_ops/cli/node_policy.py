@@ -143,6 +143,6 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
         rows.append(("dry runs", "always" if policy.dry_runs_anytime else "at these times"))
     if policy.offline_windows:
         rows.append(("offline windows", "allowed"))
-    word = "allowed" if found["changes_allowed_now"] else "not allowed"
-    rows.append(("changes now", f"{word}, until {found['until']}" if found["until"] else word))
+    verdict = "allowed" if found["changes_allowed_now"] else "not allowed"
+    rows.append(("changes now", f"{verdict}, until {found['until']}" if found["until"] else verdict))
     return "\n".join(f"{left:<22}{right}" for left, right in rows)

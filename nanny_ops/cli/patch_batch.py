@@ -137,4 +137,4 @@ def display_name(target: BatchTarget | Skipped) -> str:
 
 def format_counts(summary: dict[str, int]) -> str:
     """Format the counts by outcome."""
-    return ", ".join(f"{number} {word}" for word, number in summary.items())
+    return ", ".join(f"{number} {outcome}" for outcome, number in summary.items())

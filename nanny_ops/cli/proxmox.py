@@ -272,8 +272,8 @@ def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str
             )
         if found:
             return found[0]
-    if whole := match(name, (str(row["id"]) for row in known)):
-        return next(row for row in known if row["id"] == whole)
+    if full_id := match(name, (str(row["id"]) for row in known)):
+        return next(row for row in known if row["id"] == full_id)
     raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.")
 
 

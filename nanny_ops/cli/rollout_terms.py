@@ -86,7 +86,7 @@ def parse_ring(text: str) -> dict[str, Any]:
     """Parse a ring such as ``tag=canary,bake=30m`` or ``50%,concurrency=8``. Raises SettingsError."""
     ring: dict[str, Any] = {}
     for part in text.split(","):
-        key, _, value = (word.strip() for word in part.rpartition("="))
+        key, _, value = (name.strip() for name in part.rpartition("="))
         number = re.fullmatch(r"([0-9]{1,9}) ?(%?)", value)
         if key in LISTS and value:
             ring.setdefault(LISTS[key], []).append(value)

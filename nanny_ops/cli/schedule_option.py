@@ -53,8 +53,8 @@ def _fields_of(option: str) -> set[tuple[str, str]]:
     """Return the fields that an option sets: those that change with it, so that no second table lists them."""
     default = getattr(Terms(), option)
     other = default ^ 1 if isinstance(default, int) else "1" if isinstance(default, str) else ["1"]
-    usual, changed = _flatten(to_terms({})), _flatten(to_terms({option: _SAMPLES.get(option, other)}))
-    return {field for field, value in changed.items() if value != usual.get(field)}
+    defaults, changed = _flatten(to_terms({})), _flatten(to_terms({option: _SAMPLES.get(option, other)}))
+    return {field for field, value in changed.items() if value != defaults.get(field)}
 
 
 def _flatten(terms: Mapping[str, Any]) -> dict[tuple[str, str], Any]:

@@ -64,9 +64,14 @@ class Renewal(httpx.Auth):
         renewed = self._is_old() and (yield from self._renew())
         self._expiry_checked = True
         request.headers["Authorization"] = f"Bearer {self._credential.token}"
-        answer = yield request
+        response = yield request
         repeatable = isinstance(request.stream, httpx.ByteStream)
-        if answer.status_code == httpx.codes.UNAUTHORIZED and repeatable and not renewed and (yield from self._renew()):
+        if (
+            response.status_code == httpx.codes.UNAUTHORIZED
+            and repeatable
+            and not renewed
+            and (yield from self._renew())
+        ):
             request.headers["Authorization"] = f"Bearer {self._credential.token}"
             yield request
 
@@ -89,11 +94,11 @@ class Renewal(httpx.Auth):
                 self._credential = kept
                 return True
             body = {"refresh_token": kept.refresh_token}
-            answer = yield httpx.Request("POST", kept.url.rstrip("/") + PATH, json=body)
-            answer.read()
-            if not answer.is_success:
+            response = yield httpx.Request("POST", kept.url.rstrip("/") + PATH, json=body)
+            response.read()
+            if not response.is_success:
                 return False
-            reported = answer.json()
+            reported = response.json()
             self._credential = replace(kept, token=reported["access_token"], refresh_token=reported["refresh_token"])
             with contextlib.suppress(OSError):  # a folder that cannot be written: the session continues anyway
                 write_login(self._path, self._credential)

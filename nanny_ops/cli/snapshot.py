@@ -90,16 +90,16 @@ def prune(
     with connect() as client:
         body: dict[str, Any] = {"older_than_hours": hours(older_than), "keep": keep, "dry": dry_run}
         where = _where(client, guest, agent, cluster)
-        answer = client.prune({**{name: value for name, value in where.items() if value}, **body})
+        response = client.prune({**{name: value for name, value in where.items() if value}, **body})
         if watch:
-            for order in answer.orders:
+            for order in response.orders:
                 client.wait(order.id)
-            answer = replace(answer, orders=[client.prune_order(order.id) for order in answer.orders])
+            response = replace(response, orders=[client.prune_order(order.id) for order in response.orders])
     if as_json:
-        show_one(asdict(answer), as_json=True)
+        show_one(asdict(response), as_json=True)
     else:
-        _print_pruning(answer)
-    if watch and any(order.outcome not in GOOD for order in answer.orders):
+        _print_pruning(response)
+    if watch and any(order.outcome not in GOOD for order in response.orders):
         raise typer.Exit(1)
 
 
@@ -138,15 +138,15 @@ def _row(row: SnapshotRow) -> dict[str, Any]:
     return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip()}
 
 
-def _print_pruning(answer: Pruning) -> None:
-    rows = [row for order in answer.orders for row in _removals(order, dry=answer.dry)]
+def _print_pruning(response: Pruning) -> None:
+    rows = [row for order in response.orders for row in _removals(order, dry=response.dry)]
     if rows:
-        show(rows, REMOVALS, as_json=False, title="Would go" if answer.dry else "Snapshots")
+        show(rows, REMOVALS, as_json=False, title="Would go" if response.dry else "Snapshots")
     else:
         typer.echo("There is nothing to remove.")
-    if answer.spared:
+    if response.spared:
         print()
-        show([asdict(snapshot) for snapshot in answer.spared], KEPT_COLUMNS, as_json=False, title="Not removed")
+        show([asdict(snapshot) for snapshot in response.spared], KEPT_COLUMNS, as_json=False, title="Not removed")
 
 
 def _removals(order: Prune, *, dry: bool) -> list[dict[str, Any]]:

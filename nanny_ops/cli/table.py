@@ -73,10 +73,10 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
         return
     if title:
         print(_bold(title))
-    whole = is_wide() or not is_window()
-    wanted = dict(columns) if whole else _visible_columns(columns, rows)
+    all_columns = is_wide() or not is_window()
+    wanted = dict(columns) if all_columns else _visible_columns(columns, rows)
     table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
-    if not whole:
+    if not all_columns:
         table = [[shortened(cell) for cell in row] for row in table]
         widths = layout.fit_widths(table, window())
     else:

@@ -95,7 +95,7 @@ class PlaybookRunner:
         home = self.folders.home
         for run in await self.database.write(lambda tx: service.abandon(tx, home, self.clock())):
             operations.count_end(self.counts, run)
-        for key in await self.database.write(lambda tx: service.forget(tx, home, self.settings, self.clock())):
+        for key in await self.database.write(lambda tx: service.delete_old(tx, home, self.settings, self.clock())):
             await asyncio.to_thread(self.folders.of(key).drop)
         run_ids = await asyncio.to_thread(self.folders.run_ids)
         for key in await self.database.read(lambda tx: store.unknown(tx, run_ids)):  # their team was removed
@@ -206,12 +206,12 @@ class PlaybookRunner:
         if kept:
             await self._press(run, folder)
             return True
-        ending = await asyncio.to_thread(folder.read_result)
-        if ending is None:
+        result = await asyncio.to_thread(folder.read_result)
+        if result is None:
             met = await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
             left = f" {met} processes that it had left were ended." if met else ""
-            ending = RunResult(outcome=RunOutcome.UNKNOWN, reason=LOST + left)
-        await self._end(run, ending)
+            result = RunResult(outcome=RunOutcome.UNKNOWN, reason=LOST + left)
+        await self._end(run, result)
         return False
 
     async def _read(self, run: Operation, folder: Folder, watched: Watched) -> None:
@@ -247,8 +247,8 @@ class PlaybookRunner:
         if self.clock() >= min(over, parse_stamp(requested) if requested else over) + GRACE:
             await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
 
-    async def _end(self, run: Operation, ending: RunResult) -> None:
-        ended = await self.database.write(lambda tx: service.end(tx, run.id, ending, self.clock()))
+    async def _end(self, run: Operation, result: RunResult) -> None:
+        ended = await self.database.write(lambda tx: service.end(tx, run.id, result, self.clock()))
         self._watched.pop(run.id, None)
         if ended is not None:
             operations.count_end(self.counts, ended)

@@ -86,7 +86,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
 
 
 async def _expire(ticker: Ticker) -> None:
-    for proved in await ticker.database.write(lambda tx: reboot.settle(tx, ticker.clock())):
+    for proved in await ticker.database.write(lambda tx: reboot.complete_confirmed(tx, ticker.clock())):
         operation.count_end(ticker.counts, proved)
     for lost in await ticker.database.write(lambda tx: relocation.sweep(tx, ticker.clock())):
         operation.count_end(ticker.counts, lost)
@@ -96,7 +96,7 @@ async def _expire(ticker: Ticker) -> None:
     for _ in await ticker.database.write(lambda tx: breaker.sweep(tx, bounds_of(ticker.settings).rest, ticker.clock())):
         ticker.counts.rests.inc()
     ticker.counts.resting.set(await ticker.database.read(open_count))
-    while silent := await ticker.database.write(lambda tx: lease.note_silence(tx, ticker.clock())):
+    while silent := await ticker.database.write(lambda tx: lease.mark_expired(tx, ticker.clock())):
         for order in silent:
             ticker.counts.silences.labels(order.kind).inc()
 
@@ -104,7 +104,7 @@ async def _expire(ticker: Ticker) -> None:
 async def _retain(ticker: Ticker) -> None:
     more = True
     while more:
-        more = await ticker.database.write(lambda tx: retention.forget_old(tx, ticker.settings, ticker.clock()))
+        more = await ticker.database.write(lambda tx: retention.delete_old(tx, ticker.settings, ticker.clock()))
         await asyncio.sleep(RETENTION_PAUSE)
     await _prune(ticker)
     still_since = ticker.clock() - timedelta(seconds=ABANDONED)
@@ -115,9 +115,9 @@ async def _prune(ticker: Ticker) -> None:
     """Delete old operations in steps; control planes skip rows that another one has locked."""
     outputs, settings = Outputs(ticker.settings.data_dir), ticker.settings
     steps: dict[str, Callable[[Tx], int]] = {
-        "outputs": lambda tx: retention.forget_outputs(tx, outputs, settings, ticker.clock()),
-        "operations": lambda tx: retention.forget_operations(tx, outputs, settings, ticker.clock()),
-        "batches": lambda tx: retention.forget_batches(tx, settings, ticker.clock()),
+        "outputs": lambda tx: retention.delete_outputs(tx, outputs, settings, ticker.clock()),
+        "operations": lambda tx: retention.delete_operations(tx, outputs, settings, ticker.clock()),
+        "batches": lambda tx: retention.delete_batches(tx, settings, ticker.clock()),
     }
     for name, step in steps.items():
         while dropped := await ticker.database.write(step):

@@ -68,9 +68,9 @@ async def _run(
 def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> None:
     """Ask each agent at most once a minute: a reading of Proxmox VE costs more than an order."""
     now = control.clock()
-    due = {agent_id for agent_id in ordered if not control.asked.of(agent_id, now.timestamp())}
+    due = {agent_id for agent_id in ordered if not control.rights_requests.of(agent_id, now.timestamp())}
     for agent_id in due:
-        control.asked.add(agent_id, now.timestamp(), now.timestamp())
+        control.rights_requests.add(agent_id, now.timestamp(), now.timestamp())
     if due:
         service.request_rights_check(tx, due, now)
 

@@ -58,8 +58,8 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
     A repeated report changes nothing. One that is older than the agent's newest only adds its usage to the history.
     """
     raw = await read(request.receive, request.headers.get("content-length"), BODY_CAP)
-    report, whole = REPORT.parse_open(raw)
+    report, decoded = REPORT.parse_open(raw)
     now = control.clock()
     service.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))
-    return await control.database.write(lambda tx: service.ingest(tx, agent, report, whole, now))
+    return await control.database.write(lambda tx: service.ingest(tx, agent, report, decoded, now))

@@ -91,8 +91,8 @@ async def ingest_directly(control: State, scope: Scope, receive: Receive, send: 
             length = value
     raw = await read(receive, length)
     if (action := control.legacy.read_action(raw)) is not None:
-        answer = await control.legacy.answer_action(Request(scope, receive), action, partial(_keep, control, scope))
-        await answer(scope, receive, send)
+        response = await control.legacy.answer_action(Request(scope, receive), action, partial(_keep, control, scope))
+        await response(scope, receive, send)
         return
     await _ingest(control, authorization, raw, scope)
     await send({"type": "http.response.start", "status": 200, "headers": list(HEADERS)})

@@ -129,7 +129,7 @@ def _reference(operation: Operation, flat: bool) -> dict[str, Any]:
 def _examples(status: int, *, flat: bool) -> dict[str, Any]:
     if status not in MEANINGS:
         return {}
-    word, code, text = MEANINGS[status]
+    name, code, text = MEANINGS[status]
     trace = {"timestamp": INSTANT, "trace_id": "4bf92f3577b34da6a3ce929d0e0e4736"}
     context = {"request_path": "/api/patches", "user_agent": "curl/8"}
     example = {
@@ -140,8 +140,8 @@ def _examples(status: int, *, flat: bool) -> dict[str, Any]:
         "details": {},
         "context": context,
     }
-    body = {"error": word, "error_description": text, **trace} if flat else {"error": {**example, **trace}}
-    return {word: {"value": body}}
+    body = {"error": name, "error_description": text, **trace} if flat else {"error": {**example, **trace}}
+    return {name: {"value": body}}
 
 
 def _flat_schema() -> dict[str, Any]:

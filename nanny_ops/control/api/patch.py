@@ -22,7 +22,7 @@ from nanny_ops.control.api.problem import from_validation
 from nanny_ops.control.api.request_body import read_of
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
-from nanny_ops.control.api.state import person as asking
+from nanny_ops.control.api.state import person as authenticate
 from nanny_ops.control.services import patch as service
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import parse_vmid
@@ -74,7 +74,7 @@ async def create_patch(
 async def place_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
     """Do the same as :func:`create_patch` without FastAPI: less CPU time, and it accepts JSON of any Content-Type."""
     request = HttpRequest(scope, receive)
-    person = await asking(request)
+    person = await authenticate(request)
     key = request.headers.get("idempotency-key", "")
     if len(key) > KEY_LENGTH:
         raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
@@ -83,14 +83,14 @@ async def place_directly(control: State, scope: Scope, receive: Receive, send: S
     except ValidationError as error:
         raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
     operation, new = await place_order(control, person, "patch", body, key)
-    answer = PATCH_OPERATION.dump_json(service.to_response(operation))
+    response = PATCH_OPERATION.dump_json(service.to_response(operation))
     headers = (
         (b"content-type", b"application/json"),
-        (b"content-length", str(len(answer)).encode()),
+        (b"content-length", str(len(response)).encode()),
         (b"location", f"/api/patches/{operation.id}".encode()),
     )
     await send({"type": "http.response.start", "status": 201 if new else 200, "headers": list(headers)})
-    await send({"type": "http.response.body", "body": answer})
+    await send({"type": "http.response.body", "body": response})
 
 
 @router.get("")

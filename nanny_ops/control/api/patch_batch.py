@@ -59,8 +59,8 @@ async def create_patch_batch(
 
     Matching targets that are skipped are listed with the reason. With ``dry`` nothing is placed.
     """
-    usual = control.settings
-    terms = options.with_defaults(body.order, usual.snapshot_keep, usual.snapshot_max_age_hours)
+    defaults = control.settings
+    terms = options.with_defaults(body.order, defaults.snapshot_keep, defaults.snapshot_max_age_hours)
     request = replace(body, order=terms)
     planned = await agent_query.plan(
         control, lambda tx: service.plan(tx, person, request, idempotency_key, control.clock())

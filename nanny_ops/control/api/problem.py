@@ -204,17 +204,17 @@ async def _framework(request: Request, error: Exception) -> JSONResponse:
         413: TooLarge(),
     }
     found = named.get(error.status_code) or (BadRequest(str(error.detail)) if error.status_code < 500 else Internal())
-    answer = render(request, found)
+    response = render(request, found)
     for name, value in (error.headers or {}).items():
-        answer.headers[name] = value
-    return answer
+        response.headers[name] = value
+    return response
 
 
 async def _unexpected(request: Request, error: Exception) -> JSONResponse:
     # The one broad handler of this process: the trace goes to the log, never to the caller.
     log.error("unexpected error", path=request.url.path, exc_info=error)
-    answer = render(request, QueryFailed() if is_query_error(error) else Internal())
+    response = render(request, QueryFailed() if is_query_error(error) else Internal())
     # This response does not pass the middleware that adds these headers to all others.
-    answer.headers.update({"X-API-Version": API_VERSION, "X-Request-ID": getattr(request.state, "request_id", "")})
-    answer.raw_headers += getattr(request.state, "headers", [])
-    return answer
+    response.headers.update({"X-API-Version": API_VERSION, "X-Request-ID": getattr(request.state, "request_id", "")})
+    response.raw_headers += getattr(request.state, "headers", [])
+    return response

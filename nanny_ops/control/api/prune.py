@@ -62,12 +62,12 @@ async def create_prune(
 
     The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is ordered.
     """
-    usual = service.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
-    answer, placed = await agent_query.place(
-        control, lambda tx: service.place(tx, person, body, usual, control.clock())
+    defaults = service.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
+    result, placed = await agent_query.place(
+        control, lambda tx: service.place(tx, person, body, defaults, control.clock())
     )
     response.status_code = 201 if placed else 200
-    return answer
+    return result
 
 
 add_routes(

@@ -51,10 +51,10 @@ class Record(Generic[T]):
         for name, value in vars(known).items():
             if isinstance(value, str) and "\0" in value:
                 raise ValidationFailed(f"{name}: Text must not hold a NUL character", field=name)
-        whole = cast("dict[str, Any]", from_json(raw))
-        if not _is_finite(whole):
+        decoded = cast("dict[str, Any]", from_json(raw))
+        if not _is_finite(decoded):
             raise BadRequest("A number in the body is too large.")
-        return known, whole
+        return known, decoded
 
     def documented(self) -> dict[str, Any]:
         """Return the OpenAPI description of the body."""
@@ -99,10 +99,10 @@ async def read_of(request: Request) -> bytes:
 def refuse_actions(raw: bytes) -> None:
     """Raise UnknownAction for a body with an ``action``: that belongs to another dialect."""
     try:
-        whole = from_json(raw)
+        decoded = from_json(raw)
     except ValueError:
         return
-    if isinstance(whole, dict) and "action" in whole:
+    if isinstance(decoded, dict) and "action" in decoded:
         raise UnknownAction("This address takes reports without an 'action'; actions are sent to POST /api/auth.")
 
 

@@ -91,7 +91,7 @@ class State:
     readings: Readings = field(default_factory=Readings)
     replacements: Replacements = field(default_factory=Replacements)
     #: Agents that were recently asked for their Proxmox VE privileges; used only by the database's writer.
-    asked: RateCounter = field(default_factory=lambda: RateCounter(60.0, AGENTS))
+    rights_requests: RateCounter = field(default_factory=lambda: RateCounter(60.0, AGENTS))
     clock: Callable[[], datetime] = now
     phase: Phase = "starting"
 

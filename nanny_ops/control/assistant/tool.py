@@ -140,9 +140,9 @@ def gib(size: float | None) -> float | None:
     return None if size is None else round(size / GIB, 1)
 
 
-def percent(part: float | None, whole: float | None) -> float | None:
+def percent(part: float | None, total: float | None) -> float | None:
     """Return a share in percent with one decimal, None if it is unknown."""
-    return round(100 * part / whole, 1) if part is not None and whole else None
+    return round(100 * part / total, 1) if part is not None and total else None
 
 
 def minute(seconds: float | None) -> str | None:

@@ -75,10 +75,10 @@ def read_action(raw: bytes) -> Json | None:
     if b'"action"' not in raw:
         return None
     try:
-        whole = from_json(raw)
+        decoded = from_json(raw)
     except ValueError:
         return None
-    return whole if isinstance(whole, dict) and "action" in whole else None
+    return decoded if isinstance(decoded, dict) and "action" in decoded else None
 
 
 async def answer_action(request: Request, body: Json, take: Take) -> Response:
@@ -91,9 +91,9 @@ async def answer_action(request: Request, body: Json, take: Take) -> Response:
         # Go encodes an empty list as null; treat it as a missing field.
         return JSONResponse(await step(request, _without_nulls(body), take))
     except NannyError as error:
-        status, word = ERROR_MESSAGES.get((str(action), type(error)), (error.status, error.code))
-        answer = flat(error, getattr(request.state, "request_id", ""), state_of(request).clock())
-        return JSONResponse({**answer, "error": word}, status, headers=error.headers)
+        status, message = ERROR_MESSAGES.get((str(action), type(error)), (error.status, error.code))
+        response = flat(error, getattr(request.state, "request_id", ""), state_of(request).clock())
+        return JSONResponse({**response, "error": message}, status, headers=error.headers)
 
 
 async def _start(request: Request, body: Json, _take: Take) -> Json:

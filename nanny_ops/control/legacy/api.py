@@ -77,8 +77,10 @@ async def download_legacy_script(
             return orders.start(tx, caller, collection, script, control.clock(), bounds_of(control.settings))
         return None
 
-    if (reply := await control.database.write(begin)) is not None and not (answer := to_answer(control, reply)).proceed:
-        raise Conflict(f"The operation is {answer.status}.", status=answer.status.value)
+    if (reply := await control.database.write(begin)) is not None and not (
+        response := to_answer(control, reply)
+    ).proceed:
+        raise Conflict(f"The operation is {response.status}.", status=response.status.value)
     headers = {"X-Content-Type-Options": "nosniff", "ETag": f'"{script.sha256}"'}
     return Response(script.content, media_type="text/x-shellscript", headers=headers)
 
@@ -113,9 +115,9 @@ async def upload_legacy_result(operation_id: str, request: Request, agent: AsAge
 async def acknowledge_legacy_reboot(reboot_id: str, agent: AsAgent, control: Control) -> RebootAnswer:
     """Start a reboot; only the first acknowledgement counts."""
     reply = await control.database.write(lambda tx: reboots.acknowledge(tx, agent, reboot_id, control.clock()))
-    answer = to_answer(control, reply)
-    if not answer.proceed:
-        raise Conflict(f"The reboot is {answer.status}.", status=answer.status.value)
+    response = to_answer(control, reply)
+    if not response.proceed:
+        raise Conflict(f"The reboot is {response.status}.", status=response.status.value)
     return RebootAnswer(success=True, message="reboot acknowledged")
 
 

@@ -41,9 +41,9 @@ def rename_fields(report: str, raw: bytes) -> bytes:
     if not any(f'"{name}"'.encode() in raw for name in names):
         return raw
     try:
-        whole = from_json(raw, allow_inf_nan=False)
+        decoded = from_json(raw, allow_inf_nan=False)
     except ValueError:
         return raw
-    if not isinstance(whole, dict):
+    if not isinstance(decoded, dict):
         return raw
-    return json.dumps({**{names[key]: whole[key] for key in names if key in whole}, **whole}).encode()
+    return json.dumps({**{names[key]: decoded[key] for key in names if key in decoded}, **decoded}).encode()

@@ -65,12 +65,12 @@ def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyE
     if target is None or target.claim != claimed.claim:
         return
     if error is None:
-        store.note_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
+        store.record_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
         pause = MIN_INTERVAL if target.type == "apprise" else 0
         store.change(tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error="")
         return
     rejected = error.details.get("status") in REJECTED
-    store.note_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
+    store.record_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
     store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
     backoff = FIRST_RETRY * 2 ** min(attempted[0].attempts, 10) * random.uniform(0.8, 1)  # noqa: S311  jitter
     wait = 0 if rejected else min(MAX_RETRY, max(backoff, error.details.get("retry_after", 0)))

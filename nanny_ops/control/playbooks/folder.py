@@ -184,11 +184,11 @@ class Folder:
         """Check whether the run was cancelled."""
         return (self.path / "cancel").exists()
 
-    def end(self, ending: RunResult) -> None:
+    def end(self, result: RunResult) -> None:
         """Write the result atomically, and delete the files that were needed for the run."""
         shutil.rmtree(self.runner, ignore_errors=True)
         new = self.path / "end.json.new"
-        _write(new, asdict(ending))
+        _write(new, asdict(result))
         new.replace(self.path / "end.json")
 
     def read_result(self) -> RunResult | None:
@@ -227,8 +227,8 @@ class Folder:
                 piece = file.read(PIECE)
         except FileNotFoundError:
             return [], offset
-        whole = piece[: piece.rfind(b"\n") + 1]
-        return [json.loads(line) for line in whole.splitlines()], offset + len(whole)
+        complete_lines = piece[: piece.rfind(b"\n") + 1]
+        return [json.loads(line) for line in complete_lines.splitlines()], offset + len(complete_lines)
 
     def drop(self) -> None:
         """Remove the folder."""

@@ -47,11 +47,11 @@ def keep(folder: Folder, clock: Callable[[], float] = time.monotonic) -> None:
         if not alone or not folder.begin():
             return
         try:
-            ending = _run(folder, folder.order(), clock)
+            result = _run(folder, folder.order(), clock)
         except Exception as error:  # noqa: BLE001  the only one of this process: after any error the run has ended
-            ending = RunResult(outcome=RunOutcome.PLAY_FAILED, reason=f"{type(error).__name__}: {error}"[:2000])
+            result = RunResult(outcome=RunOutcome.PLAY_FAILED, reason=f"{type(error).__name__}: {error}"[:2000])
         process_tree.kill(lambda: process_tree.descendants(os.getpid()))
-        folder.end(ending)
+        folder.end(result)
 
 
 def _run(folder: Folder, order: Order, clock: Callable[[], float]) -> RunResult:

@@ -122,20 +122,20 @@ def to_response(tx: Tx, user: User) -> wire.User:
 
 
 def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: datetime) -> None:
-    whole = role == "admin" and not named
-    if whole or user.is_admin:
+    is_global = role == "admin" and not named
+    if is_global or user.is_admin:
         _require_installation_admin(person)
     roles = teams.roles_of(tx, user.id)
     where = person.team_for("admin", named=named) if named else _only_team(roles)
-    if (user.is_admin, roles.get(where)) == (whole, role):
+    if (user.is_admin, roles.get(where)) == (is_global, role):
         return
     spare_admins(tx, person, user, "change")
-    store.change(tx, user.id, is_admin=whole, updated_at=micros(now))
+    store.change(tx, user.id, is_admin=is_global, updated_at=micros(now))
     if user.is_admin:  # a former admin of the installation stays only in the given team
         teams.leave_all(tx, user.id)
     teams.leave(tx, user.id, where)
     teams.join(tx, user.id, where, role)
-    audit.note(tx, "user.role", user.id, now, where, email=user.email, role=role, installation=whole)
+    audit.note(tx, "user.role", user.id, now, where, email=user.email, role=role, installation=is_global)
 
 
 def _only_team(roles: Collection[str]) -> str:

@@ -65,7 +65,7 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
         store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
         enrollments.revoke_families(tx, agent.id, micros(now))
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
-        duplicates.forget(tx, agent.id)
+        duplicates.delete_for_agent(tx, agent.id)
         data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
     return seen_by(tx, person, agent_id)
 

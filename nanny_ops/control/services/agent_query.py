@@ -45,13 +45,13 @@ def recording() -> Iterator[Recorded]:
         _RECORDED.reset(before)
 
 
-def note_order(agent_id: str) -> None:
+def record_order(agent_id: str) -> None:
     """Record that an order is placed for an agent."""
     if (noted := _RECORDED.get()) is not None:
         noted.ordered.add(agent_id)
 
 
-def note_forbidden(agent: Agent, reported_at: int) -> None:
+def record_forbidden(agent: Agent, reported_at: int) -> None:
     """Record that the policy reported at this time forbids an order, if the agent supports queries."""
     if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
         noted.forbidden[agent.id] = reported_at

@@ -45,7 +45,7 @@ class Pause:
     pause: timedelta = timedelta(minutes=15)
 
 
-def note(tx: Tx, operation: Operation, now: datetime) -> None:
+def record_result(tx: Tx, operation: Operation, now: datetime) -> None:
     """Count the end of a started patch: a technical failure increments its agent's count, anything else resets it."""
     if operation.kind != "patch" or operation.started_at is None or operation.outcome == Outcome.CANCELLED:
         return
@@ -115,7 +115,7 @@ def resume(tx: Tx, person: Person, agent_id: str, now: datetime) -> agents.Agent
 
 def _close(tx: Tx, row: store.Breaker, now: datetime, *, by: str) -> None:
     """Reset the failure count; if the pause was announced, emit an event that names who ended it."""
-    store.forget(tx, row.agent_id)
+    store.reset(tx, row.agent_id)
     if row.opened_at is not None:
         _emit(tx, row, "node.resumed", now, failures=row.failures, by=by)
 

@@ -49,7 +49,7 @@ def bounds_of(settings: Settings) -> Bounds:
 class Wait:
     """Why an order may not start now, the seconds until it may retry, and which limit applies."""
 
-    why: str
+    reason: str
     retry_after: int
     bound: str
 

@@ -90,7 +90,7 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
             former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
         ):
             _move_packages(tx, former, agents.find(tx, agent_id))
-            inventory.forget_reporter(tx, former.id)
+            inventory.delete_reporter(tx, former.id)
 
 
 def hand_over(tx: Tx, former: Agent, at: int) -> None:
@@ -152,4 +152,4 @@ def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     tasks.rescope(tx, old, new, cluster_pk)
     storages.drop_scope(tx, old)
     facts.drop_scope(tx, old)
-    inventory.forget_scope(tx, old)
+    inventory.delete_scope(tx, old)

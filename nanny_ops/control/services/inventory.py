@@ -28,7 +28,7 @@ from nanny_ops.control.services.inventory_merge import MergeContext
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import inventory as store
-from nanny_ops.control.store import proxmox as things
+from nanny_ops.control.store import proxmox as proxmox_store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
@@ -48,20 +48,20 @@ def instant(text: str, now: datetime) -> int:
         raise ValidationFailed(f"at: {error.message}", field="at") from None
 
 
-def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: datetime) -> InventoryAnswer:
-    """Store a report; ``whole`` is its decoded body. Raises ValidationFailed for an invalid time.
+def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, now: datetime) -> InventoryAnswer:
+    """Store a report; ``decoded`` is its decoded body. Raises ValidationFailed for an invalid time.
 
     A report that is older than the newest one of its agent only adds its usage to the history.
     """
     at, seen = instant(report.at, now), micros(now)
-    things.lock(tx)
+    proxmox_store.lock(tx)
     require_current_team(tx, agent)
     agents.change(tx, agent.id, last_seen=seen)
     last = store.reporter(tx, agent.id)
-    place = _place(tx, agent, report, whole, seen)
+    place = _place(tx, agent, report, decoded, seen)
     if place.cluster_pk is not None:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
-    context = _seen(tx, agent, report, whole, at, seen, place, last)
+    context = _seen(tx, agent, report, decoded, at, seen, place, last)
     guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]
     nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
     reboot.notice(tx, place.scope, guests, nodes, at, seen)
@@ -75,22 +75,22 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, now: 
     return _answer(tx, context, incomplete)
 
 
-def _place(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body, seen: int) -> Place:
+def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, seen: int) -> Place:
     """Return the scope of a report; data that the agent reported before it knew its cluster moves there."""
     if report.cluster is None:
-        cluster_pk = things.cluster_of(tx, agent.id)
+        cluster_pk = proxmox_store.cluster_of(tx, agent.id)
         if cluster_pk is not None and _is_standalone(report):
             data_handover.move(tx, agent.id, None)
             cluster_pk = None
         if cluster_pk is None:
-            data_handover.take_over(tx, agent.id, agent.team_id, _machine(tx, agent, report, whole), seen)
+            data_handover.take_over(tx, agent.id, agent.team_id, _machine(tx, agent, report, decoded), seen)
         name = store.cluster_name(tx, cluster_pk) if cluster_pk else ""
         return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
     cluster = report.cluster
     known = identify(tx, agent, cluster, report.members or ())
     if known is None:
         known = proxmox.cluster_row(agent, cluster, {}, seen, None)
-        things.put(tx, known, known=False)
+        proxmox_store.put(tx, known, known=False)
     proxmox.join(tx, agent.id, known.id)
     return Place(agent.team_id, known.id, known.id, cluster.cluster_name)
 
@@ -105,12 +105,12 @@ def _is_standalone(report: InventoryReport) -> bool:
     return own is not None and (own.guests is not None or (own.node_id == 0 and known))
 
 
-def _machine(tx: Tx, agent: HostAgent, report: InventoryReport, whole: Body) -> Machine:
+def _machine(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body) -> Machine:
     """Return the identity of the agent's node, from this report or, if omitted as unchanged, from an earlier one."""
-    for node, body in zip(report.nodes, whole.get("nodes") or [], strict=True):
+    for node, body in zip(report.nodes, decoded.get("nodes") or [], strict=True):
         if node.name == report.node:
             return Machine(node.name, node.ip, data_handover.authority(body))
-    known = things.known_node(tx, agent.id, report.node)
+    known = proxmox_store.known_node(tx, agent.id, report.node)
     return Machine(report.node, "", "") if known is None else data_handover.machine(known)
 
 
@@ -118,7 +118,7 @@ def _seen(
     tx: Tx,
     agent: HostAgent,
     report: InventoryReport,
-    whole: Body,
+    decoded: Body,
     at: int,
     seen: int,
     place: Place,
@@ -131,7 +131,7 @@ def _seen(
     late = last is not None and at < last.at
     is_reporter = place.cluster_pk is None
     if report.cluster is not None and not late:
-        cluster = things.cluster(tx, place.scope, (place.team_id,))
+        cluster = proxmox_store.cluster(tx, place.scope, (place.team_id,))
         regains = cluster is not None and not cluster.quorate and bool(report.cluster.quorate)
         is_reporter = may_report(tx, scope, agent.id, seen) or (known and regains)
         if is_reporter:
@@ -141,8 +141,8 @@ def _seen(
     if not known or is_reporter:
         store.put_scope(tx, scope, known=known)
     active = store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
-    guests = [*(whole.get("lxc") or []), *(whole.get("qemu") or [])]
-    bodies = (whole.get("cluster") or {}, whole, whole.get("nodes") or [], guests)
+    guests = [*(decoded.get("lxc") or []), *(decoded.get("qemu") or [])]
+    bodies = (decoded.get("cluster") or {}, decoded, decoded.get("nodes") or [], guests)
     return MergeContext(agent, report, *bodies, at, seen, place, scope, last, is_reporter, frozenset(active))
 
 

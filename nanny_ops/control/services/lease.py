@@ -142,7 +142,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
     return expired
 
 
-def note_silence(tx: Tx, now: datetime) -> list[Operation]:
+def mark_expired(tx: Tx, now: datetime) -> list[Operation]:
     """Mark a bounded number of lapsed leases, each once, so that users see them; return their operations."""
     found = store.list_expired(tx, micros(now), SWEEP)
     for operation in found:
@@ -208,8 +208,8 @@ def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply 
     wait = capacity.wait(tx, operation, bounds, now, _queue_cutoff(now))
     if wait is None:
         return None
-    operations.change(tx, operation, asked_at=micros(now), reason=WAITS + wait.why)
-    return Reply(wait=TargetBusy(wait.why, retry_after=wait.retry_after), bound=wait.bound)
+    operations.change(tx, operation, asked_at=micros(now), reason=WAITS + wait.reason)
+    return Reply(wait=TargetBusy(wait.reason, retry_after=wait.retry_after), bound=wait.bound)
 
 
 def _queue_cutoff(now: datetime) -> int:

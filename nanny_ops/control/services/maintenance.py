@@ -76,7 +76,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         other = store.conflicting_order(tx, run.progress.scope, moved, micros(now))
         if other:
             return f"The order {other} is still running in this cluster."
-        return maintenance_member.judge(run, node).reason
+        return maintenance_member.evaluate_gate(run, node).reason
 
     def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
         """Abort, so that cancelling the order leaves no guest away from home. Raises Conflict."""

@@ -17,7 +17,7 @@ from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 OR_IGNORE = "move one to another node, or use --ignore-services"
 
 
-def judge(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
+def evaluate_gate(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
     """Return the gate for the changes that follow a node's current step. Raises NotFound."""
     found = list(_obstacles(run, node))
     failed = any(item.kind == "permanent" for item in found)

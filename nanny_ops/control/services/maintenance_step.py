@@ -188,7 +188,7 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         _wait(run, node, "The reading of the cluster is too old.")
         return
     reading = msgspec.convert(body, ClusterReading)
-    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading), members.judge(run, node)]
+    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading), members.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
     if closed and node.step == "plan":  # it takes other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))

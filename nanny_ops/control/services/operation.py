@@ -36,7 +36,7 @@ def create(tx: Tx, operation: Operation, record: dict[str, Any] | None = None) -
     """Store a new operation and send it to its agent; ``record`` is its ``record_of``, if precomputed."""
     store.add(tx, operation)
     emit_status(tx, operation)
-    agent_query.note_order(operation.agent_id)
+    agent_query.record_order(operation.agent_id)
     announce(tx, operation, "create", operation.created_at, record)
     log_audit(tx, operation, "create", from_micros(operation.created_at))
     return operation
@@ -55,7 +55,7 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
     announce(tx, moved, "update", micros(now))
     if to in ENDED:
         log_audit(tx, moved, "end", now)
-        breaker.note(tx, moved, now)
+        breaker.record_result(tx, moved, now)
         completion_events.emit(tx, moved, now)
         parent_order.wake_parent(tx, moved, now)
     return moved

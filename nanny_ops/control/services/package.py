@@ -37,7 +37,7 @@ def remember(tx: Tx, operation: Operation, changes: Iterable[PackageChange], now
     store.remember(tx, [_row(operation, change, planned=planned, now=now) for change in kept])
     if planned and covers_all_packages(operation):
         unsettled = {*reported, *options.excluded(operation.request)}  # a run does not report excluded packages
-        store.settle(tx, operation.agent_id, operation.target, unsettled, operation.id, micros(now))
+        store.mark_up_to_date(tx, operation.agent_id, operation.target, unsettled, operation.id, micros(now))
 
 
 @dataclass(frozen=True)

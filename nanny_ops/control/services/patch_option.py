@@ -149,7 +149,7 @@ def _differs(options: PatchOptions) -> bool:
     """Return whether the snapshot retention differs from the default that every agent applies."""
     requested = (options.snapshot_keep, options.snapshot_max_age_hours)
     return options.protect.endswith("snapshot") and any(
-        item not in (None, usual) for item, usual in zip(requested, (SNAPSHOT_KEEP, SNAPSHOT_HOURS), strict=True)
+        item not in (None, default) for item, default in zip(requested, (SNAPSHOT_KEEP, SNAPSHOT_HOURS), strict=True)
     )
 
 

@@ -217,10 +217,10 @@ def ingest(tx: Tx, run_id: str, found: Sequence[dict[str, Any]], now: datetime) 
         operations.change(tx, run, result=result, updated_at=micros(now))
 
 
-def end(tx: Tx, run_id: str, ending: RunResult, now: datetime) -> Operation | None:
+def end(tx: Tx, run_id: str, result: RunResult, now: datetime) -> Operation | None:
     """End a run and return it; None if it has ended before."""
     run = store.lock(tx, run_id)
-    return None if run is None or run.status not in OPEN else _end(tx, run, ending, now)
+    return None if run is None or run.status not in OPEN else _end(tx, run, result, now)
 
 
 def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
@@ -235,7 +235,7 @@ def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
     return [run for run in ended if run is not None]
 
 
-def forget(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
+def delete_old(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
     """Delete the runs of a home that are too old or too many; return their ids, to delete their folders."""
     before = micros(now - timedelta(days=terms.playbook_keep_days))
     ids = store.old(tx, home, before, terms.playbook_keep_runs)
@@ -259,16 +259,16 @@ def _token_name(run: Operation) -> str:
     return f"playbook {run.id}"
 
 
-def _end(tx: Tx, run: Operation, ending: RunResult, now: datetime) -> Operation:
-    status = Status.COMPLETED if ending.outcome.value in GOOD else Status.FAILED
-    if ending.outcome == RunOutcome.CANCELLED:
+def _end(tx: Tx, run: Operation, run_result: RunResult, now: datetime) -> Operation:
+    status = Status.COMPLETED if run_result.outcome.value in GOOD else Status.FAILED
+    if run_result.outcome == RunOutcome.CANCELLED:
         status = Status.CANCELLED
-    reason = f"{ending.reason} {summary(progress_of(run).excluded)}".strip()
-    detail = {"outcome": ending.outcome.value, "reason": reason}
+    reason = f"{run_result.reason} {summary(progress_of(run).excluded)}".strip()
+    detail = {"outcome": run_result.outcome.value, "reason": reason}
     events.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, micros(now))
     revoke_tokens(tx, run, now)
     _emit(tx, run, "playbook.ended", now, **detail)
-    result = _result(run, hosts=ending.hosts, exit_code=ending.exit_code, left_out=ending.left_out)
+    result = _result(run, hosts=run_result.hosts, exit_code=run_result.exit_code, left_out=run_result.left_out)
     return operations.move(tx, run, status, now, result=result, **detail)
 
 

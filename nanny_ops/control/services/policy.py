@@ -57,9 +57,9 @@ def require_allowed(
             for script in scripts
         ),
     ]
-    for word, allowed, question in questions:
-        if word is not None and allowed is not None and word not in allowed:
-            agent_query.note_forbidden(agent, reported.at)
+    for subject, allowed, question in questions:
+        if subject is not None and allowed is not None and subject not in allowed:
+            agent_query.record_forbidden(agent, reported.at)
             where = policy.file or "there is no policy file, so only readings and dry runs are allowed"
             raise Conflict(
                 f"The local policy of {agent.hostname} does not allow {question} ({where}).", policy=policy.file

@@ -45,8 +45,10 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
 
     Raises NotFound, ValidationFailed, and Conflict for a dry run of another target, or one that shows nothing to do.
     """
-    usual = {field.name: _default_value(field.name) for field in fields(PatchRequest) if field.name in INHERITED_FIELDS}
-    for name, value in usual.items():
+    default = {
+        field.name: _default_value(field.name) for field in fields(PatchRequest) if field.name in INHERITED_FIELDS
+    }
+    for name, value in default.items():
         if getattr(request, name) != value:
             raise ValidationFailed(f"{name}: comes with the dry run of as_shown; leave it out.", field=name)
     if request.mode != "apply":
@@ -58,7 +60,9 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
         raise Conflict(f"{dry.id} is not a successful dry run; order one first.", status=dry.status)
     requested = dry.request
     reported = options.restored(requested)
-    taken = {name: requested.get(name, reported.get(name, usual[name])) for name in INHERITED_FIELDS if name != "only"}
+    taken = {
+        name: requested.get(name, reported.get(name, default[name])) for name in INHERITED_FIELDS if name != "only"
+    }
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
     names = _names(dry, patches.changes_of(tx, dry.id), {hold.name for hold in held})
     return replace(

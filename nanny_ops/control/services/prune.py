@@ -20,7 +20,7 @@ from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import prune as store
 from nanny_ops.control.store import selection
-from nanny_ops.control.store import snapshot as kept
+from nanny_ops.control.store import snapshot as snapshot_store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
@@ -67,7 +67,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
 
     def on_end(self, tx: Tx, operation: Operation, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
-        _note(tx, operation, _plain(result), now)
+        _store_outcomes(tx, operation, _plain(result), now)
 
     def to_record(self, operation: Operation) -> PruneRecord:
         """Return an order as its agent gets it."""
@@ -118,7 +118,9 @@ class Retention:
     hours: int
 
 
-def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: datetime) -> tuple[Pruning, list[str]]:
+def place(
+    tx: Tx, person: Person, request: PruneRequest, default: Retention, now: datetime
+) -> tuple[Pruning, list[str]]:
     """Order the removal of snapshots that are too old or too many, or preview it with ``dry``; return the orders' ids.
 
     Raises Forbidden, NotFound, ValidationFailed.
@@ -128,7 +130,7 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
     _require_exists(tx, person, request)
     keep, hours = request.keep, request.older_than_hours
     if keep is None and hours is None:
-        keep, hours = usual.keep, usual.hours
+        keep, hours = default.keep, default.hours
     wanted = Filter(
         guest_id=request.guest_id,
         agent_id=request.agent_id,
@@ -136,7 +138,7 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
         kind="snapshot",
         states=EXISTING_STATES,
     )
-    found, _ = kept.page(tx, teams, wanted, MAX_ROWS, 0)
+    found, _ = snapshot_store.page(tx, teams, wanted, MAX_ROWS, 0)
     to_remove = _to_remove(found, keep, hours, micros(now))
     until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
     created, skipped = _orders(tx, to_remove, person.id, until, now)
@@ -155,19 +157,19 @@ def place(tx: Tx, person: Person, request: PruneRequest, usual: Retention, now: 
 
 def is_due(tx: Tx, now: datetime) -> bool:
     """Return whether any snapshot has expired."""
-    return bool(kept.expired(tx, micros(now), 1))
+    return bool(snapshot_store.expired(tx, micros(now), 1))
 
 
 def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
     """Order the removal of expired snapshots; those that cannot be removed are retried a day later."""
-    due = kept.expired(tx, micros(now), limit)
+    due = snapshot_store.expired(tx, micros(now), limit)
     for row in due:
-        kept.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
+        snapshot_store.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
     orders, skipped = _orders(tx, due, KIND.name, micros(now + KIND.lifetime), now)
     reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in skipped}
     for row in due:
-        if row.id in reasons and (found := kept.find(tx, row.id, [row.team_id])) is not None:
-            kept.put(tx, replace(found, reason=reasons[row.id]), known=True)
+        if row.id in reasons and (found := snapshot_store.find(tx, row.id, [row.team_id])) is not None:
+            snapshot_store.put(tx, replace(found, reason=reasons[row.id]), known=True)
     return [operations.create(tx, order) for order in orders]
 
 
@@ -237,9 +239,9 @@ class _Choice:
     def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
         reporting = selection.reporting(tx, {row.team_id for row in to_remove})
         return cls(
-            guests=kept.guests_of(tx, to_remove),
+            guests=snapshot_store.guests_of(tx, to_remove),
             readings=LastReadings.of(tx, {row.scope for row in to_remove}, now),
-            busy=kept.in_use(tx, to_remove, micros(now)),
+            busy=snapshot_store.in_use(tx, to_remove, micros(now)),
             reporting=reporting,
             agents=agents.get_many(tx, set(reporting.values())),
         )
@@ -291,16 +293,20 @@ def _plain(result: PruneResult) -> list[Removal]:
     return [replace(removal, reason=plain(removal.reason), upid=plain(removal.upid)) for removal in result.removals]
 
 
-def _note(tx: Tx, operation: Operation, removals: Iterable[Removal], now: datetime) -> None:
+def _store_outcomes(tx: Tx, operation: Operation, removals: Iterable[Removal], now: datetime) -> None:
     """Store the outcome for each named snapshot, with the reason if it was not removed."""
     scope, _ = upkeep.place(tx, operation)
     named = {removal["name"] for removal in operation.request["snapshots"]}
     for removal in removals:
-        row = kept.named(tx, scope, operation.vmid or 0, "snapshot", removal.name) if removal.name in named else None
+        row = (
+            snapshot_store.named(tx, scope, operation.vmid or 0, "snapshot", removal.name)
+            if removal.name in named
+            else None
+        )
         if row is None or row.state not in EXISTING_STATES:
             continue
         if removal.outcome in STATE_BY_RESULT:
             by = operation.id if removal.outcome == "removed" else None
             snapshots.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
         else:
-            kept.put(tx, replace(row, reason=removal.reason), known=True)
+            snapshot_store.put(tx, replace(row, reason=removal.reason), known=True)

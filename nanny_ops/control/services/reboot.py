@@ -145,7 +145,7 @@ def confirms_reboot(operation: Operation, began: int) -> bool:
     return acknowledged + TOLERANCE <= began <= latest
 
 
-def settle(tx: Tx, now: datetime) -> list[Operation]:
+def complete_confirmed(tx: Tx, now: datetime) -> list[Operation]:
     """Complete the reboots that are proved, and return them."""
     found = store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
     return [

@@ -174,8 +174,8 @@ def ingest(
     if to is Status.COMPLETED and listed:  # the package list of a failed run is not reliable
         package.remember(tx, ended, changes, now)
     snapshot.remember(tx, ended, metadata.report, now)
-    whole = to is Status.COMPLETED and listed and package.covers_all_packages(ended)
-    upkeep.remember(tx, ended, metadata.report, now, whole=whole)
+    is_complete = to is Status.COMPLETED and listed and package.covers_all_packages(ended)
+    upkeep.remember(tx, ended, metadata.report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 
@@ -196,8 +196,8 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
     if metadata.outcome and stated is None:
         reason = f"The agent reported '{_clean(metadata.outcome)}'. {reason}".strip()
     if metadata.success and (stated is None or stated in GOOD):
-        usual = Outcome.OK if metadata.package_list else Outcome.NOTHING_TO_DO
-        return Status.COMPLETED, stated or usual, reason
+        default = Outcome.OK if metadata.package_list else Outcome.NOTHING_TO_DO
+        return Status.COMPLETED, stated or default, reason
     outcome = Outcome.SCRIPT_FAILED if stated is None or stated in GOOD else stated
     if outcome is Outcome.SCRIPT_FAILED and not reason:
         code = "another code than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"

@@ -44,7 +44,7 @@ SCHEDULE_RUN_DAYS = 400
 ABANDONED_DAYS = 30
 
 
-def forget_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
+def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
     """Delete the output of a bounded number of old operations; return their number."""
     if not settings.output_retention_days:
         return 0
@@ -52,11 +52,11 @@ def forget_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
     for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
         outputs.forget(operation_id)
     drop_transcripts(tx, found)
-    store.note_outputs_dropped(tx, found, micros(now))
+    store.mark_outputs_dropped(tx, found, micros(now))
     return len(found)
 
 
-def forget_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
+def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
     """Delete a bounded number of old operations with their outputs; return their number.
 
     The audit log keeps who ordered what, and the outcome.
@@ -70,35 +70,35 @@ def forget_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
     return len(found)
 
 
-def forget_batches(tx: Tx, settings: Settings, now: datetime) -> int:
+def delete_batches(tx: Tx, settings: Settings, now: datetime) -> int:
     """Delete a bounded number of old batches whose orders were deleted; return their number."""
     if not settings.operation_retention_days:
         return 0
     return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
 
 
-def forget_old(tx: Tx, settings: Settings, now: datetime) -> bool:
+def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     """Delete expired metrics, events, device codes and revoked tokens; return whether there may be more.
 
     After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
     """
     dropped = (
-        usage.forget(tx, micros(now - timedelta(days=RAW_DAYS))),
-        usage.forget_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
-        schedule_run.forget(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
-        llm_cache.forget(tx, micros(now)),
-        notification.forget(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
-        task.forget(tx, micros(now - timedelta(days=TASK_DAYS))),
-        metrics.forget(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
-        event.forget(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
+        usage.delete_old(tx, micros(now - timedelta(days=RAW_DAYS))),
+        usage.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
+        schedule_run.delete_old(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
+        llm_cache.delete_old(tx, micros(now)),
+        notification.delete_old(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
+        task.delete_old(tx, micros(now - timedelta(days=TASK_DAYS))),
+        metrics.delete_old(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
+        event.delete_old(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
     )
     if settings.play_report_days:
-        play_report.forget(tx, micros(now - timedelta(days=settings.play_report_days)))
-    play_report.forget_beyond(tx, MAX_ROWS)
-    thread.forget(tx, settings, now)
-    snapshot.forget(tx, micros(now - timedelta(days=KEPT_DAYS)))
-    storage.forget(tx, micros(now - timedelta(days=STORAGE_DAYS)))
-    inventory.forget_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
-    enrollment.forget_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
-    user.forget_expired_tokens(tx, micros(now))
+        play_report.delete_old(tx, micros(now - timedelta(days=settings.play_report_days)))
+    play_report.delete_excess(tx, MAX_ROWS)
+    thread.delete_old(tx, settings, now)
+    snapshot.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
+    storage.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
+    inventory.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
+    enrollment.delete_expired_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
+    user.delete_expired_tokens(tx, micros(now))
     return max(dropped) >= DELETE_BATCH

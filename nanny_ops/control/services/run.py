@@ -64,8 +64,8 @@ class RunKind(JobKind):
     def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:
         """Add the reply to the thread, and log it with the terminal event."""
         run = store.get(tx, order.id)
-        ending = _answer(tx, run, now) if order.status == Status.COMPLETED else _abort(tx, run, error, now)
-        events.emit_all(tx, order, [*_unanswered_calls(tx, run), *ending], micros(now))
+        result = _answer(tx, run, now) if order.status == Status.COMPLETED else _abort(tx, run, error, now)
+        events.emit_all(tx, order, [*_unanswered_calls(tx, run), *result], micros(now))
 
 
 KIND = RunKind()

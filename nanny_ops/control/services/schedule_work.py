@@ -123,7 +123,7 @@ def result(tx: Tx, run: Run) -> str:
     order = operations.find(tx, run.order_id) if run.order_id else None
     counts = offline_store.count_orders(tx, run)
     words = [] if order is None else [order.outcome or _state(tx, order)]
-    return ", ".join([*words, *(f"{number} {word}" for word, number in counts.items())])
+    return ", ".join([*words, *(f"{number} {outcome}" for outcome, number in counts.items())])
 
 
 def order_ids(run: Run) -> dict[str, str]:

@@ -122,7 +122,7 @@ def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapsh
     return found
 
 
-def settle(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
+def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
     """Mark rows as gone if the inventory proves it; return the others."""
     guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     left = []

@@ -17,7 +17,7 @@ from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import operation as orders
-from nanny_ops.control.store import proxmox as things
+from nanny_ops.control.store import proxmox as proxmox_store
 from nanny_ops.control.store import team as store
 from nanny_ops.control.store import team_content as content
 from nanny_ops.control.store import user as users
@@ -97,7 +97,7 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
     team = visible(tx, person, named)
     if team.id == store.DEFAULT:
         raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
-    things.lock(tx)
+    proxmox_store.lock(tx)
     left = content.count(tx, team.id, micros(now))
     if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
         listed = ", ".join(f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in remaining.items())
@@ -154,7 +154,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
     A cluster belongs to one team, so its agents move together. Raises NotFound, Forbidden, and Conflict for a part of a
     cluster, and if there are open orders.
     """
-    things.lock(tx)
+    proxmox_store.lock(tx)
     agent = seen_by(tx, person, agent_id)
     team_id = person.team_for("admin", named=request.team_id)
     person.require(agent.team_id, "admin")
@@ -170,7 +170,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
             hostnames=others,
         )
     ids = [item.id for item in moving]
-    _settle_orders(tx, ids, now)
+    _cancel_scans(tx, ids, now)
     content.move(tx, ids, _joined(tx, agent, team_id), agent.team_id, team_id)
     for item in moving:
         for where in (agent.team_id, team_id):  # logged for admins of both teams
@@ -182,18 +182,18 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
 
 def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
     """Return our id of an agent's cluster; if the other team has the same cluster, both are merged."""
-    own = things.cluster(tx, agent.cluster_pk, (agent.team_id,)) if agent.cluster_pk else None
+    own = proxmox_store.cluster(tx, agent.cluster_pk, (agent.team_id,)) if agent.cluster_pk else None
     if own is None:
         return None
-    known = things.known_cluster(tx, team_id, own.cluster_id, own.cluster_name)
+    known = proxmox_store.known_cluster(tx, team_id, own.cluster_id, own.cluster_name)
     if known is None:
         return own.id
     data_handover.merge_scope(tx, own.id, known.id, known.id)
-    things.replace_cluster(tx, own.id, known.id)
+    proxmox_store.replace_cluster(tx, own.id, known.id)
     return known.id
 
 
-def _settle_orders(tx: Tx, agent_ids: list[str], now: datetime) -> None:
+def _cancel_scans(tx: Tx, agent_ids: list[str], now: datetime) -> None:
     """Cancel scheduled dry runs that have not started. Raises Conflict if another order is open."""
     found = [order for agent_id in agent_ids for order in orders.open_of(tx, agent_id)]
     own = [order for order in found if order.created_by == SCAN_AUTHOR and order.status != Status.RUNNING]

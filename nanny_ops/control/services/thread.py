@@ -117,10 +117,10 @@ def history(tx: Tx, person: Person, thread_id: str, limit: int) -> list[wire.Mes
     return [to_message(message) for message in store.list_messages(tx, thread_id, limit, offset)]
 
 
-def forget(tx: Tx, settings: Settings, now: datetime) -> None:
+def delete_old(tx: Tx, settings: Settings, now: datetime) -> None:
     """Delete threads that are unused for as long as orders are kept, and those of removed accounts."""
     days = settings.operation_retention_days
-    store.forget(tx, micros(now - timedelta(days=days)) if days else 0)
+    store.delete_old(tx, micros(now - timedelta(days=days)) if days else 0)
 
 
 def to_response(thread: Thread) -> wire.Thread:

@@ -103,13 +103,13 @@ class Assessment(NamedTuple):
         return {"pending": self.pending, "security": self.security, "restart_required": restart}
 
 
-def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, whole: bool) -> None:
-    """Store the result of a patch; ``whole`` says that all packages of the target were checked."""
+def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
+    """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
     before = _before(tx, operation)
     succeeded = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
     problem = "" if succeeded else f"{operation.outcome}: {operation.reason}"[:1000]
     after = replace(before, tried_at=micros(now), trouble=problem, body={**before.body, **_report_fields(report)})
-    if whole:
+    if is_complete:
         after = replace(after, looked_at=micros(now), operation_id=operation.id, agent_id=operation.agent_id)
     store.put(tx, after)
     _emit_restart(tx, operation, before, after, now)

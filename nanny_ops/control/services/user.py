@@ -52,8 +52,8 @@ def add(
         raise Conflict(f"There is an account for {email} already.")
     at_now = micros(now)
     teams.ensure_default(tx, at_now)
-    known_as, whole = printable(name) or local, role == "admin" and not team_id
-    user = users.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, whole, False, at_now, at_now)
+    known_as, is_global = printable(name) or local, role == "admin" and not team_id
+    user = users.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, is_global, False, at_now, at_now)
     users.add(tx, user)
     teams.join(tx, user.id, team_id or teams.DEFAULT, role)
     audit.note(tx, "user.add", user.id, now, team_id, email=email, role=role)

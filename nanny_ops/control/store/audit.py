@@ -63,7 +63,7 @@ class Verdict:
     rows: int
     last: str
     seq: int = 0
-    wrong: str = ""
+    problem: str = ""
 
 
 @dataclass(frozen=True)

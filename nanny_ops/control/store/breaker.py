@@ -67,6 +67,6 @@ def put(tx: Tx, row: Breaker, *, known: bool) -> None:
     tx.connection.execute((update(rows).where(condition) if known else insert(rows)).values(**vars(row)))
 
 
-def forget(tx: Tx, agent_id: str) -> None:
+def reset(tx: Tx, agent_id: str) -> None:
     """Reset an agent's failure count."""
     tx.connection.execute(delete(rows).where(rows.c.agent_id == agent_id))

@@ -34,6 +34,6 @@ def get_many(tx: Tx, agents: Collection[str], now: int) -> dict[str, Duplicate]:
     return {row.agent_id: Duplicate(**row._mapping) for row in rows}
 
 
-def forget(tx: Tx, agent_id: str) -> None:
+def delete_for_agent(tx: Tx, agent_id: str) -> None:
     """Delete the duplicate identity of an agent."""
     tx.connection.execute(delete(duplicates).where(duplicates.c.agent_id == agent_id))

@@ -64,7 +64,7 @@ def change_code(tx: Tx, device_hash: str, **values: Any) -> None:
     tx.connection.execute(update(device_codes).where(device_codes.c.device_hash == device_hash).values(**values))
 
 
-def forget_codes(tx: Tx, before: int) -> int:
+def delete_expired_codes(tx: Tx, before: int) -> int:
     """Delete requests that expired before a time; return their number."""
     return tx.connection.execute(delete(device_codes).where(device_codes.c.expires_at < before)).rowcount
 

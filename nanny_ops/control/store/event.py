@@ -233,11 +233,11 @@ def bounds(tx: Tx) -> tuple[int, int]:
     return first or 0, last or 0
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Drop events older than an instant, a bounded number at once; return how many."""
     return tx.connection.execute(delete(events).where(oldest(events.c.at, before))).rowcount
 
 
-def forget_orders(tx: Tx, order_ids: Collection[str]) -> None:
+def delete_for_orders(tx: Tx, order_ids: Collection[str]) -> None:
     """Drop the events of orders that are dropped."""
     tx.connection.execute(delete(order_events).where(order_events.c.order_id.in_(order_ids)))

@@ -82,7 +82,7 @@ def reporters_on(tx: Tx, key: str, node: str, except_agent: str) -> list[Reporte
     return [Reporter(**row._mapping) for row in tx.connection.execute(select(reporters).where(condition))]
 
 
-def forget_reporter(tx: Tx, agent_id: str) -> None:
+def delete_reporter(tx: Tx, agent_id: str) -> None:
     """Delete the last report of an agent."""
     tx.connection.execute(delete(reporters).where(reporters.c.agent_id == agent_id))
 
@@ -171,7 +171,7 @@ def cluster_name(tx: Tx, key: str) -> str:
     return tx.connection.execute(_CLUSTER_NAME, {"key": key}).scalar() or ""
 
 
-def forget_scope(tx: Tx, key: str) -> None:
+def delete_scope(tx: Tx, key: str) -> None:
     """Delete a scope that was merged into another; nodes and guests must be moved before."""
     for table in (scopes, reporters):
         tx.connection.execute(delete(table).where(table.c.scope == key))
@@ -192,7 +192,7 @@ def mark_unreported(tx: Tx, now: int) -> int:
     return marked
 
 
-def forget_abandoned(tx: Tx, before: int) -> int:
+def delete_abandoned(tx: Tx, before: int) -> int:
     """Delete clusters and single nodes, with all their data, that have had no active agent since a time.
 
     Return their number.

@@ -84,6 +84,6 @@ def clear(tx: Tx, team_id: str, config: str | None, now: int) -> int:
     return tx.connection.execute(query.filter_by(config=config) if config else query).rowcount
 
 
-def forget(tx: Tx, now: int) -> int:
+def delete_old(tx: Tx, now: int) -> int:
     """Drop expired entries, a bounded number at once; return how many."""
     return tx.connection.execute(delete(entries).where(oldest(entries.c.expires_at, now))).rowcount

@@ -51,7 +51,7 @@ def page(
     return [Reading(row.at, row.received_at, zlib.decompress(row.body)) for row in rows], total
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete readings received before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(metrics).where(oldest(metrics.c.received_at, before))).rowcount
 

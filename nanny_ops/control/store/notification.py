@@ -105,7 +105,7 @@ def pending(tx: Tx, target_id: str, limit: int) -> list[Delivery]:
     return [Delivery(*row) for row in tx.connection.execute(query.limit(limit))]
 
 
-def note_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None:
+def record_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None:
     """Count an attempt and store its outcome."""
     chosen = deliveries.c.seq.in_([delivery.seq for delivery in attempted])
     tx.connection.execute(update(deliveries).where(chosen).values(attempts=deliveries.c.attempts + 1, **values))
@@ -165,6 +165,6 @@ def guest_of(tx: Tx, order_id: str) -> str:
     return tx.connection.execute(query.where(operations.c.id == order_id)).scalar() or ""
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Drop deliveries older than an instant, a bounded number at once; return how many."""
     return tx.connection.execute(delete(deliveries).where(oldest(deliveries.c.created_at, before))).rowcount

@@ -47,8 +47,8 @@ def open_orders(tx: Tx, run: Run) -> list[Operation]:
 
 def count_orders(tx: Tx, run: Run) -> dict[str, int]:
     """Return the number of a run's orders by outcome, and of open ones by status."""
-    word = func.coalesce(operations.c.outcome, operations.c.status)
-    query = select(word, func.count()).where(_of_run(run)).group_by(word).order_by(word)
+    outcome = func.coalesce(operations.c.outcome, operations.c.status)
+    query = select(outcome, func.count()).where(_of_run(run)).group_by(outcome).order_by(outcome)
     return {row[0]: row[1] for row in tx.connection.execute(query)}
 
 

@@ -37,7 +37,9 @@ def remember(tx: Tx, rows: Collection[Package]) -> None:
     tx.connection.execute(insert(packages), [vars(row) for row in rows])
 
 
-def settle(tx: Tx, agent_id: str, target: str, still_pending: Collection[str], operation_id: str, seen_at: int) -> None:
+def mark_up_to_date(
+    tx: Tx, agent_id: str, target: str, still_pending: Collection[str], operation_id: str, seen_at: int
+) -> None:
     """Mark all packages of a target except ``still_pending`` as up to date; delete those that were only planned."""
     condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
     pending = select(packages.c.name, packages.c.installed).where(

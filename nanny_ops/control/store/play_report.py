@@ -74,13 +74,13 @@ def page(
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete reports received before a time, a bounded number at once; return their number."""
     old = select(rows.c.id).where(rows.c.created_at < before).order_by(rows.c.created_at).limit(DELETE_BATCH)
     return tx.connection.execute(delete(rows).where(rows.c.id.in_(old))).rowcount
 
 
-def forget_beyond(tx: Tx, limit: int) -> int:
+def delete_excess(tx: Tx, limit: int) -> int:
     """Delete the oldest reports of teams with more than ``limit``, a bounded number at once; return their number."""
     place = func.row_number().over(partition_by=rows.c.team_id, order_by=(rows.c.created_at.desc(), rows.c.id))
     ranked = select(rows.c.id, place.label("place")).subquery()

@@ -34,7 +34,7 @@ def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
     return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())
 
 
-def note_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
+def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
     """Record that the output of these operations was deleted."""
     tx.connection.execute(update(operations).where(operations.c.id.in_(ids)).values(outputs_dropped_at=now))
 
@@ -64,7 +64,7 @@ def drop(tx: Tx, ids: Collection[str]) -> None:
     """Delete operations with the rows that belong to them."""
     for table in OWNED_TABLES:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
-    event.forget_orders(tx, ids)
+    event.delete_for_orders(tx, ids)
     tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
 
 

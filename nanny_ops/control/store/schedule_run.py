@@ -85,7 +85,7 @@ def remove_future(tx: Tx, schedule_id: str, now: int) -> None:
     tx.connection.execute(delete(rows).where((rows.c.schedule_id == schedule_id) & unopened))
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete some old runs and offline orders; return how many."""
     old = select(rows.c.id).where((rows.c.end_at < before) & ~rows.c.is_open).limit(DELETE_BATCH)
     runs = tx.connection.execute(delete(rows).where(rows.c.id.in_(old)))

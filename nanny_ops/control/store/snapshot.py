@@ -166,7 +166,7 @@ def rescope(tx: Tx, old: str, new: str) -> None:
             tx.connection.execute(update(snapshots).where(condition).values(scope=new))
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete rows of snapshots that were gone before a time, a bounded number at once; return their number."""
     old = snapshots.c.state.not_in(EXISTING_STATES) & (snapshots.c.state_at < before)
     chunk = select(snapshots.c.id).where(old).limit(DELETE_BATCH)

@@ -69,7 +69,7 @@ def drop(tx: Tx, ids: Sequence[str]) -> None:
         tx.connection.execute(delete(storages).where(storages.c.id.in_(ids)))
 
 
-def forget(tx: Tx, before: int) -> None:
+def delete_old(tx: Tx, before: int) -> None:
     """Delete storages that no agent has reported since a time."""
     tx.connection.execute(delete(storages).where(storages.c.updated_at < before))
 

@@ -84,6 +84,6 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     tx.connection.execute(update(tasks).where(tasks.c.scope == old).values(scope=new, cluster_pk=cluster_pk))
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete tasks reported before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(tasks).where(oldest(tasks.c.created_at, before))).rowcount

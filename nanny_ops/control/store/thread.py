@@ -121,7 +121,7 @@ def list_messages(tx: Tx, thread_id: str, limit: int, offset: int) -> list[Messa
     return [Message(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
 
 
-def forget(tx: Tx, before: int) -> None:
+def delete_old(tx: Tx, before: int) -> None:
     """Delete some threads that are unused since an instant or whose owner was removed, with their runs."""
     due = (threads.c.updated_at < before) | threads.c.owner_id.not_in(select(users.c.id))
     oldest = select(threads.c.id).where(due).limit(DELETE_BATCH)

@@ -125,12 +125,12 @@ def move(tx: Tx, old: str, new: str) -> None:
     tx.connection.execute(delete(usage_progress).where(usage_progress.c.scope.in_([old, new])))
 
 
-def forget(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: int) -> int:
     """Delete raw readings from before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(usage).where(oldest(usage.c.at, before))).rowcount
 
 
-def forget_days(tx: Tx, before: int) -> int:
+def delete_days(tx: Tx, before: int) -> int:
     """Delete rolled up days before a day, a bounded number at once; return their number."""
     chunk = select(usage_days.c.scope, usage_days.c.object, usage_days.c.day).where(usage_days.c.day < before)
     found = tx.connection.execute(chunk.limit(DELETE_BATCH)).all()

@@ -93,7 +93,7 @@ def revoked_among(tx: Tx, ids: list[str]) -> set[str]:
     return set(tx.connection.execute(REVOKED, {"ids": ids}).scalars())
 
 
-def forget_expired_tokens(tx: Tx, now: int) -> int:
+def delete_expired_tokens(tx: Tx, now: int) -> int:
     """Delete revoked tokens that have expired; return their number."""
     return tx.connection.execute(delete(revoked_tokens).where(revoked_tokens.c.expires_at < now)).rowcount
 

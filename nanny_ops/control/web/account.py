@@ -62,8 +62,8 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
     body = await read_record(visit, api.PasswordUpdate, "password", "current")
     if repeated != body.password:
         raise ValidationFailed("The two passwords differ; type both again.", field="repeated")
-    answer = await api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
-    if not answer.changed:
+    response = await api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
+    if not response.changed:
         return visit.back("This is the password already; nothing was changed.")
     if user_id != visit.person.id:
         return visit.back("Password changed. The user's sessions have ended.")

@@ -31,7 +31,7 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/{order_id}/{action}")
-async def steer_maintenance(visit: AsVisit, order_id: str, action: MaintenanceAction) -> Response:
+async def control_maintenance(visit: AsVisit, order_id: str, action: MaintenanceAction) -> Response:
     """Pause, resume or abort a maintenance."""
     act = {"pause": api.pause_maintenance, "resume": api.resume_maintenance, "abort": api.abort_maintenance}[action]
     await act(order_id, visit.person, visit.control)

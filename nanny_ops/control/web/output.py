@@ -71,8 +71,8 @@ async def _read_tail(visit: Visit, order: Operation, stream: Stream) -> Tail:
     sizes = await asyncio.to_thread(outputs_of(visit.control).sizes, order.id, (order.result or {}).get("receipt"))
     offset = max(0, sizes[stream] - TAIL)
     get = api.get_patch_stdout if stream == "stdout" else api.get_patch_stderr
-    answer = await get(order.id, visit.person, visit.control, offset)
-    pieces = [piece async for piece in answer.body_iterator] if isinstance(answer, StreamingResponse) else []
+    response = await get(order.id, visit.person, visit.control, offset)
+    pieces = [piece async for piece in response.body_iterator] if isinstance(response, StreamingResponse) else []
     text = b"".join(piece for piece in pieces if isinstance(piece, bytes))[-TAIL:].decode(errors="replace")
     return Tail(stream, to_plain_text(text), offset > 0)
 

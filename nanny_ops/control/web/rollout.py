@@ -59,7 +59,7 @@ async def approve_plan(visit: AsVisit, rollout_id: str, plan_hash: Annotated[str
 
 
 @router.post("/rollouts/{rollout_id}/{action}")
-async def steer_rollout(
+async def control_rollout(
     visit: AsVisit, rollout_id: str, action: RolloutAction, ring: Annotated[int | None, Form()] = None
 ) -> Response:
     """Pause, halt, resume, retry, abort, or skip the ring that was shown."""

@@ -209,7 +209,7 @@ def test_past_retention_there_is_one_notice_and_what_is_open(
     with listening(server, agent) as stream:
         still_open = [order(operator, agent)["id"] for _ in range(2)]
         last = stream.next().id
-    server.in_store(lambda tx: events.forget(tx, micros(now()) + 1))
+    server.in_store(lambda tx: events.delete_old(tx, micros(now()) + 1))
     still_open.append(order(operator, agent)["id"])
     with listening(server, agent, last_id=last) as stream:
         gap, *told = [stream.next() for _ in range(4)]

@@ -219,7 +219,7 @@ def test_an_output_that_was_dropped_for_its_age_is_said_to_be(
     placed = order(operator, agent)
     assert deliver(agent, placed["id"], b"whole").status_code == 200
     Outputs(server.data_dir).forget(placed["id"])
-    server.in_store(lambda tx: retention.note_outputs_dropped(tx, [placed["id"]], 1_000_000))
+    server.in_store(lambda tx: retention.mark_outputs_dropped(tx, [placed["id"]], 1_000_000))
     answer = operator.get(f"/api/patches/{placed['id']}/stdout")
     assert (answer.status_code, "was deleted on 1970-01-01" in answer.text) == (404, True)
     assert operator.get(f"/api/patches/{placed['id']}").json()["outputs_dropped_at"].startswith("1970-01-01")

@@ -143,7 +143,7 @@ class Scene:
         for order in self.orders:
             self._check_order(order)
         assert self.machine.most_at_once <= 1, "two orders ran on one target at a time"
-        assert self.plane.read(audit.verify).wrong == ""
+        assert self.plane.read(audit.verify).problem == ""
         assert self.plane.troubles + [one for post in (self.post, *self.clones) for one in post.troubles] == []
 
     def _check_order(self, order: str) -> None:

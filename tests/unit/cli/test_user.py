@@ -62,7 +62,7 @@ def test_who_typed_it_is_noted(tmp_path: Path) -> None:
     run(tmp_path, "disable", "--email", "a@example.com")
     database = open_database(Settings(data_dir=tmp_path))
     rows = database.read_now(lambda tx: audit.after(tx, audit.Filter(teams=None), 0))
-    assert database.read_now(audit.verify).wrong == ""
+    assert database.read_now(audit.verify).problem == ""
     database.close()
     assert [(row.action, row.kind, row.actor) for row in rows] == [
         ("user.add", "local", f"uid-{os.getuid()}"),

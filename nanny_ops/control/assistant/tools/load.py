@@ -247,16 +247,16 @@ def _worst_anomaly(target: Target, days: dict[int, DaySummary]) -> dict[str, Any
     peaks = [(0, days[max(days)], *current), *((key, day, day.cpu_max, day.memory_max) for key, day in days.items())]
     worst: dict[str, Any] = {}
     for number, day, cpu, memory in peaks:
-        for metric, peak, usual, deviation, size in (
+        for metric, peak, median, deviation, size in (
             ("cpu", cpu, day.cpu_median, day.cpu_mad, target.cores),
             ("memory", memory, day.memory_median, day.memory_mad, target.memory * GIB),
         ):
-            if not size or peak - usual < ANOMALY_SHARE * size:
+            if not size or peak - median < ANOMALY_SHARE * size:
                 continue
-            score = round(trend.robust_z(peak, usual, deviation, size / 100), 1)
+            score = round(trend.robust_z(peak, median, deviation, size / 100), 1)
             if score > worst.get("z_score", ANOMALY_Z):
                 worst = {"metric": metric, "when": (minute(number * 86_400) or "now")[:10], "z_score": score}
-                worst |= {"peak_percent": percent(peak, size), "median_percent": percent(usual, size)}
+                worst |= {"peak_percent": percent(peak, size), "median_percent": percent(median, size)}
     return worst
 
 

@@ -70,7 +70,7 @@ class Alone(Site):
                 )  # fmt: skip
                 operations.add(tx, done)
                 package.remember(tx, done, [change], self.now)
-                upkeep.remember(tx, done, None, self.now, whole=True)
+                upkeep.remember(tx, done, None, self.now, is_complete=True)
 
         self.database.write_now(write)
 

@@ -95,7 +95,7 @@ def test_a_cluster_without_a_trusted_agent_is_dropped_after_a_month(site: Seen) 
     for days, left in ((29, {"lab", "new"}), (2, {"new"})):
         site.now += timedelta(days=days)
         site.says("pve1")
-        site.database.write_now(lambda tx: retention.forget_old(tx, Settings(), site.now))
+        site.database.write_now(lambda tx: retention.delete_old(tx, Settings(), site.now))
         assert set(site.cluster_states()) == left
     assert site.guest_states() == {"g101 new": "running", "g102 new": "running"}
 
@@ -107,7 +107,7 @@ def test_a_node_whose_agent_was_revoked_is_dropped_after_a_month(database: Datab
     site.database.write_now(lambda tx: people.revoke(tx, WHO, "agent-pve1", site.now))
     for days, left in ((29, {"g101 None": "unknown"}), (2, {})):
         site.now += timedelta(days=days)
-        site.database.write_now(lambda tx: retention.forget_old(tx, Settings(), site.now))
+        site.database.write_now(lambda tx: retention.delete_old(tx, Settings(), site.now))
         assert site.guest_states() == left
 
 

@@ -38,7 +38,7 @@ def test_retention_deletes_the_file(database: Database, now: datetime, tmp_path:
         file.keep()
     database.write_now(lambda tx: generation.KIND.stop(tx, order, now))
     settings, later = Settings(data_dir=tmp_path, output_retention_days=1), now + timedelta(days=2)
-    database.write_now(lambda tx: retention.forget_outputs(tx, Outputs(tmp_path), settings, later))
+    database.write_now(lambda tx: retention.delete_outputs(tx, Outputs(tmp_path), settings, later))
     assert not (tmp_path / store.relative_path(order)).exists()
 
 

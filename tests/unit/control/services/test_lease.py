@@ -157,7 +157,7 @@ def test_an_agent_that_knows_no_leases_is_served(plane: Plane) -> None:
     answer = plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=0), plane.now))
     assert (answer.proceed, plane.row(placed).lease_until) == (True, None)
     plane.now += timedelta(hours=1)
-    assert plane.database.write_now(lambda tx: service.note_silence(tx, plane.now)) == []
+    assert plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now)) == []
     assert plane.ends(placed).status == "completed"
 
 
@@ -171,10 +171,10 @@ def test_silence_is_told_once_and_ends_with_the_next_word(plane: Plane) -> None:
         == lease
     )
     plane.now += timedelta(seconds=service.LEASE - 1)
-    assert plane.database.write_now(lambda tx: service.note_silence(tx, plane.now)) == []
+    assert plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now)) == []
     plane.now += timedelta(seconds=1)
     for ids in ([placed], []):
-        silent = plane.database.write_now(lambda tx: service.note_silence(tx, plane.now))
+        silent = plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now))
         assert [one.id for one in silent] == ids
     assert patch.to_response(plane.row(placed)).silent_since is not None
     with pytest.raises(Fenced):

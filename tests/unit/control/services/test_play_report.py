@@ -112,9 +112,9 @@ def test_lists_are_narrowed_and_old_ones_go(database: Database, now: datetime) -
 
     assert listed() == [young.id, old.id]
     assert listed(checking=True, outcome="changed") == [old.id]
-    database.write_now(lambda tx: retention.forget_old(tx, Settings(), now))
+    database.write_now(lambda tx: retention.delete_old(tx, Settings(), now))
     assert listed() == [young.id]
-    database.write_now(lambda tx: store.forget_beyond(tx, 1))
+    database.write_now(lambda tx: store.delete_excess(tx, 1))
     assert listed() == [young.id]
-    database.write_now(lambda tx: store.forget_beyond(tx, 0))
+    database.write_now(lambda tx: store.delete_excess(tx, 0))
     assert listed() == []

@@ -163,9 +163,9 @@ def test_what_nobody_follows_any_more_is_unknown(database: Database, now: dateti
 def test_old_runs_go_by_age_and_by_number(database: Database, now: datetime) -> None:
     runs = [end(database, place(database, now, check=True), OK, now + timedelta(seconds=n)) for n in range(3)]
     terms = Settings(playbook_keep_runs=2)
-    assert database.write_now(lambda tx: service.forget(tx, "home-1", terms, now)) == [runs[0].id]
+    assert database.write_now(lambda tx: service.delete_old(tx, "home-1", terms, now)) == [runs[0].id]
     later = now + timedelta(days=31)
-    assert len(database.write_now(lambda tx: service.forget(tx, "home-1", Settings(), later))) == 2
+    assert len(database.write_now(lambda tx: service.delete_old(tx, "home-1", Settings(), later))) == 2
     with pytest.raises(NotFound):
         database.read_now(lambda tx: order.get(tx, ADMIN, runs[1].id))
     assert database.read_now(lambda tx: store.open_of(tx, "home-1")) == []

@@ -66,7 +66,7 @@ class Plane:
         self.now += timedelta(seconds=seconds)
         at = micros(self.now)
         self.database.write_now(lambda tx: service.notice(tx, AGENT.id, guests or [], nodes or [], at, at))
-        self.database.write_now(lambda tx: service.settle(tx, self.now))
+        self.database.write_now(lambda tx: service.complete_confirmed(tx, self.now))
         self.database.write_now(lambda tx: lease.sweep(tx, self.now))
 
     def state(self, operation: Operation) -> tuple[str, str | None]:

@@ -40,7 +40,7 @@ def test_old_events_codes_and_tokens_are_dropped(database: Database, now: dateti
         return enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now - timedelta(days=2)).user_code
 
     old_code = database.write_now(fill)
-    database.write_now(lambda tx: retention.forget_old(tx, Settings(), now))
+    database.write_now(lambda tx: retention.delete_old(tx, Settings(), now))
     kept = database.read_now(lambda tx: [event.payload["age"] for event in events.after(tx, 0, 10)])
     assert kept == [0]
     assert database.read_now(lambda tx: codes.code_by_user(tx, old_code)) is None
@@ -54,7 +54,7 @@ def test_a_mountain_of_old_rows_goes_in_steps(database: Database, now: datetime)
     due = DELETE_BATCH + 10
     rows = [{**row, "at": old + number} for number in range(due)] + [{**row, "at": young}]
     database.write_now(lambda tx: tx.connection.execute(insert(event_table), rows))
-    more = [database.write_now(lambda tx: retention.forget_old(tx, Settings(), now)) for _ in range(2)]
+    more = [database.write_now(lambda tx: retention.delete_old(tx, Settings(), now)) for _ in range(2)]
     assert more == [True, False]
     assert [event.at for event in database.read_now(lambda tx: events.after(tx, 0, 10))] == [young]
 
@@ -96,9 +96,9 @@ class Attic:
         settings = Settings(**values)
         write = self.database.write_now
         return (
-            write(lambda tx: retention.forget_outputs(tx, self.outputs, settings, self.now)),
-            write(lambda tx: retention.forget_operations(tx, self.outputs, settings, self.now)),
-            write(lambda tx: retention.forget_batches(tx, settings, self.now)),
+            write(lambda tx: retention.delete_outputs(tx, self.outputs, settings, self.now)),
+            write(lambda tx: retention.delete_operations(tx, self.outputs, settings, self.now)),
+            write(lambda tx: retention.delete_batches(tx, settings, self.now)),
         )
 
     def left(self) -> set[str]:

@@ -122,7 +122,7 @@ def test_readings_move_with_their_scope(past: Past, now: datetime) -> None:
 def test_what_is_old_goes_in_steps(past: Past, now: datetime) -> None:
     fill(past)
     past.roll(now + timedelta(hours=3))
-    assert past.database.write_now(lambda tx: store.forget(tx, past.start + HOUR)) == 30
+    assert past.database.write_now(lambda tx: store.delete_old(tx, past.start + HOUR)) == 30
     day = past.start // rollup.DAY
-    dropped = [past.database.write_now(lambda tx, d=d: store.forget_days(tx, d)) for d in (day, day + 1, day + 1)]
+    dropped = [past.database.write_now(lambda tx, d=d: store.delete_days(tx, d)) for d in (day, day + 1, day + 1)]
     assert dropped == [0, 1, 0]

@@ -109,5 +109,5 @@ def test_old_runs_are_deleted(night: ScheduledFleet, tmp_path: Path) -> None:
     night.add()
     night.run(2 * DAY)
     later = night.now + timedelta(days=399)
-    night.database.write_now(lambda tx: retention.forget_old(tx, Settings(data_dir=tmp_path), later))
+    night.database.write_now(lambda tx: retention.delete_old(tx, Settings(data_dir=tmp_path), later))
     assert len(night.runs()) == 1

@@ -124,7 +124,7 @@ async def test_a_session_ends_with_the_password_and_with_signing_out(database: D
     with pytest.raises(TokenInvalid, match="signing out"):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
     assert (await database.read(lambda tx: renew(tx, RING, other["refresh_token"], now())))["access_token"]
-    await database.write(lambda tx: users.forget_expired_tokens(tx, micros(now() + SESSION_LIFE)))
+    await database.write(lambda tx: users.delete_expired_tokens(tx, micros(now() + SESSION_LIFE)))
     with pytest.raises(TokenInvalid):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
     await database.write(lambda tx: users.change(tx, user.id, sessions_since=micros(now())))

@@ -162,7 +162,7 @@ def test_rows_follow_their_scope_and_are_forgotten_when_old(site: Site) -> None:
     site.write(lambda tx: store.rescope(tx, "c1", "c2"))
     assert {row.guest_id for row in site.rows()} == {None}
     site.write(lambda tx: store.rescope(tx, "c2", "c1"))
-    assert site.write(lambda tx: store.forget(tx, micros(site.now) + 1)) == 1
+    assert site.write(lambda tx: store.delete_old(tx, micros(site.now) + 1)) == 1
     assert site.one().state == "kept"
     row = site.database.read_now(lambda tx: store.named(tx, "c1", 100, "snapshot", "nanny-2"))
     assert row is not None
@@ -171,7 +171,7 @@ def test_rows_follow_their_scope_and_are_forgotten_when_old(site: Site) -> None:
     assert site.one().id == row.id
     site.write(lambda tx: inventory.mark_guests(tx, ["guest-100"], gone_at=micros(site.now)))
     assert (site.one().there, site.one().why) == (False, "Its guest was destroyed, and the snapshot with it.")
-    site.write(lambda tx: service.settle(tx, [row], site.now))
+    site.write(lambda tx: service.set_state(tx, [row], site.now))
     assert site.one().state == "gone"
 
 

@@ -48,5 +48,5 @@ def test_an_impossible_instant_can_still_be_shown(database: Database) -> None:
 
 def test_old_ones_go(database: Database) -> None:
     take(database, told("U1", 2000))
-    assert database.write_now(lambda tx: store.forget(tx, 5000 * SECOND)) == 0
-    assert database.write_now(lambda tx: store.forget(tx, 5001 * SECOND)) == 1
+    assert database.write_now(lambda tx: store.delete_old(tx, 5000 * SECOND)) == 0
+    assert database.write_now(lambda tx: store.delete_old(tx, 5001 * SECOND)) == 1

@@ -39,7 +39,7 @@ def test_old_threads_and_those_of_removed_accounts_are_deleted(database: Databas
     answer(database, place(database, person))
     answer(database, place(database, PERSON, later))
     kept = answer(database, place(database, person, later), content="a\0b")
-    database.write_now(lambda tx: retention.forget_old(tx, SETTINGS, later))
+    database.write_now(lambda tx: retention.delete_old(tx, SETTINGS, later))
     assert [order.id for order in database.read_now(lambda tx: operations.page(tx, "run", [TEAM], 9, 0))[0]] == [
         kept.id
     ]

@@ -14,6 +14,6 @@ async def test_outputs_are_masked_and_deleted_before_the_diagnosis(site: Site) -
     ended = await site.run()
     assert site.transcript(ended.id).rule_results[0].command_results[0].output == "a\0b password=*******"
     site.write(
-        lambda tx: retention.forget_outputs(tx, Outputs(site.folder), site.settings, site.now + timedelta(days=91))
+        lambda tx: retention.delete_outputs(tx, Outputs(site.folder), site.settings, site.now + timedelta(days=91))
     )
     assert (site.transcript(ended.id).steps, site.get(ended.id)) == ([], ended)

@@ -52,7 +52,7 @@ class Results:
             operations.add(tx, done)
             if good:
                 package.remember(tx, done, changes, self.now)
-            service.remember(tx, done, report, self.now, whole=good and package.covers_all_packages(done))
+            service.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
 
         self.database.write_now(write)
 

@@ -69,14 +69,14 @@ def test_entries_are_sealed_to_each_other(log: Database) -> None:
 
 
 def test_an_empty_log_without_a_head_is_not_a_good_one(database: Database) -> None:
-    assert "not followed by a signed head" in verify(database).wrong
+    assert "not followed by a signed head" in verify(database).problem
 
 
 @pytest.mark.parametrize("statement", ["UPDATE audit SET actor = 'x' WHERE seq = 2", "DELETE FROM audit WHERE seq = 2"])
 def test_the_database_refuses_to_change_it(log: Database, statement: str) -> None:
     with pytest.raises(DBAPIError, match="append-only"), log.engine.begin() as connection:
         connection.execute(text(statement))
-    assert verify(log).wrong == ""
+    assert verify(log).problem == ""
 
 
 @pytest.mark.postgres
@@ -107,18 +107,18 @@ def test_postgres_refuses_to_empty_it(log: Database) -> None:
 def test_a_changed_entry_is_named(log: Database, tamper: Tamper, column: str, value: object) -> None:
     tamper(f"UPDATE audit SET {column} = :value WHERE seq = 3", value=value)
     found = verify(log)
-    assert (found.seq, found.rows, found.wrong) == (3, 2, "was changed")
+    assert (found.seq, found.rows, found.problem) == (3, 2, "was changed")
 
 
 def test_a_changed_entry_with_a_hash_that_fits_is_found_at_the_next(log: Database, tamper: Tamper) -> None:
     forged = replace(rows(log)[2], actor="somebody-else")
     tamper("UPDATE audit SET actor = :a, hash = :h WHERE seq = 3", a=forged.actor, h=store.digest(forged))
-    assert (verify(log).seq, verify(log).wrong) == (4, "does not match the hash of the row before it")
+    assert (verify(log).seq, verify(log).problem) == (4, "does not match the hash of the row before it")
 
 
 def test_a_removed_entry_is_named(log: Database, tamper: Tamper) -> None:
     tamper("DELETE FROM audit WHERE seq = 3")
-    assert (verify(log).seq, verify(log).wrong) == (3, "is missing")
+    assert (verify(log).seq, verify(log).problem) == (3, "is missing")
 
 
 def test_a_removed_entry_is_found_also_where_the_others_move_up(log: Database, tamper: Tamper) -> None:
@@ -129,13 +129,13 @@ def test_a_removed_entry_is_found_also_where_the_others_move_up(log: Database, t
 def test_an_end_that_was_cut_off_is_found(log: Database, tamper: Tamper) -> None:
     tamper("DELETE FROM audit WHERE seq >= 4")
     assert (verify(log).seq, verify(log).rows) == (4, 3)
-    assert "missing" in verify(log).wrong
+    assert "missing" in verify(log).problem
 
 
 def test_an_end_cut_off_with_a_head_to_match_lacks_the_signature(log: Database, tamper: Tamper) -> None:
     third = rows(log)[2]
     tamper("DELETE FROM audit WHERE seq >= 4", "UPDATE audit_head SET seq = 3, hash = :h", h=third.hash)
-    assert "not signed with this key" in verify(log).wrong
+    assert "not signed with this key" in verify(log).problem
 
 
 def test_what_follows_after_a_forged_head_says_so_for_ever(log: Database, tamper: Tamper) -> None:
@@ -145,16 +145,16 @@ def test_what_follows_after_a_forged_head_says_so_for_ever(log: Database, tamper
     assert [row.action for row in rows(log)][3:] == [BROKEN, "patch.create"]
     found = verify(log)
     assert (found.seq, found.rows) == (4, 3)
-    assert verify(log, after=4).wrong == ""
+    assert verify(log, after=4).problem == ""
 
 
 def test_a_log_written_anew_without_the_secret_is_found(log: Database, tamper: Tamper) -> None:
     tamper("DELETE FROM audit", "DELETE FROM audit_head")
     log.seal = b"guessed"
     add(log, "op-1")
-    assert verify(log).wrong == ""
+    assert verify(log).problem == ""
     log.seal = b"k" * 32
-    assert "not signed with this key" in verify(log).wrong
+    assert "not signed with this key" in verify(log).problem
 
 
 def test_an_older_copy_is_found_by_a_hash_kept_elsewhere(log: Database, tamper: Tamper) -> None:
@@ -167,7 +167,7 @@ def test_an_older_copy_is_found_by_a_hash_kept_elsewhere(log: Database, tamper: 
         "UPDATE audit_head SET seq = :seq, hash = :hash, signature = :signature",
         **head._mapping,
     )
-    assert verify(log).wrong == ""
+    assert verify(log).problem == ""
     assert not log.read_now(lambda tx: store.has_hash(tx, kept))
     assert log.read_now(lambda tx: store.has_hash(tx, head.hash))
 
@@ -180,7 +180,7 @@ async def test_it_is_there_if_and_only_if_the_change_is(log: Database) -> None:
     with pytest.raises(ValueError, match="no"):
         await log.write(change_and_fail)
     assert [row.object for row in rows(log)][-1] == "op-5"
-    assert verify(log).wrong == ""
+    assert verify(log).problem == ""
 
 
 async def test_two_control_planes_write_one_chain(database: Database) -> None:
@@ -194,7 +194,7 @@ async def test_two_control_planes_write_one_chain(database: Database) -> None:
     await asyncio.gather(*(write(one, number) for number in range(10) for one in (database, other)))
     other.close()
     assert verify(database).rows == 20
-    assert verify(database).wrong == ""
+    assert verify(database).problem == ""
 
 
 async def test_it_is_noted_who_asked(log: Database) -> None:
@@ -211,7 +211,7 @@ async def test_it_is_noted_who_asked(log: Database) -> None:
 def test_odd_and_long_texts_are_kept_as_far_as_they_fit(log: Database) -> None:
     add(log, "\0" + "x" * 500, name="\0\ud800")
     assert len(rows(log)[-1].object) == 128
-    assert verify(log).wrong == ""
+    assert verify(log).problem == ""
 
 
 def test_filters_narrow_down(log: Database) -> None:
@@ -257,5 +257,5 @@ def test_entries_of_one_commit_follow_each_other_past_one_that_is_undone(tmp_pat
     answers = asyncio.run(go())
     assert [type(answer) for answer in answers] == [type(None), Conflict, type(None), type(None)]
     assert [row.object for row in rows(database)] == ["op-1", "op-3", "op-4"]
-    assert verify(database).wrong == ""
+    assert verify(database).problem == ""
     database.close()

@@ -42,7 +42,7 @@ async def test_an_order_has_events_of_its_own_until_it_is_dropped(database: Data
     found = await database.read(lambda tx: events.of_order(tx, one.id, 0, 100))
     assert [event.data["n"] for event in found] == [0, 2]
     assert await database.read(lambda tx: events.of_order(tx, one.id, found[0].seq, 100)) == found[1:]
-    await database.write(lambda tx: events.forget_orders(tx, [one.id]))
+    await database.write(lambda tx: events.delete_for_orders(tx, [one.id]))
     left = await database.read(lambda tx: events.changed_orders(tx, 0, 100))
     assert [(key, batch) for _, key, batch in left] == [(two.id, None)]
 
