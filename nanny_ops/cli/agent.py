@@ -88,7 +88,7 @@ def describe_pause(agent: Mapping[str, Any]) -> str:
     resting = agent.get("resting")
     if not resting:
         return ""
-    until = "until an order that is tried succeeds" if resting["trial"] else f"until {moment(resting['until'])} UTC"
+    until = "until a trial order succeeds" if resting["trial"] else f"until {moment(resting['until'])} UTC"
     return (
         f"{until}, after {resting['failures']} failures in a row, the last {resting['reason']}; "
         f"'nanny-ops agent resume {agent['hostname']}' ends that"
@@ -129,7 +129,7 @@ def update(
         str, typer.Option(help="The release's id; by default the one added last.", callback=prefix_callback("releases"))
     ] = "",
     force: Annotated[bool, typer.Option("--force", help="Install a release that has failed there before.")] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Wait for the end; exit code 1 if one fails.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Wait for completion; exit code 1 if one fails.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Update agents to a release; one that fails to start is rolled back."""

@@ -1,4 +1,4 @@
-"""``nanny-ops agent approve`` and ``deny``: decide about a machine that shows a code, as on the page in the browser."""
+"""``nanny-ops agent approve`` and ``deny``: approve or reject a machine by its code, as in the console."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any
@@ -11,7 +11,7 @@ from nanny_ops.cli.table import show_one
 from nanny_ops.client import Client
 
 WARNING = (
-    "Everything but the address it calls from is the machine's own claim. Approve it only if you have started this "
+    "Only the source address is verified; the rest is self-reported. Approve it only if you have started this "
     "registration yourself and the machine shows the same code. An agent can run patches as root there."
 )
 Code = Annotated[str, typer.Argument(metavar="CODE", help="The code that 'nanny-agent register' shows.")]
@@ -23,7 +23,7 @@ def approve(
     yes: Yes = False,
     team: Annotated[str, typer.Option("--team", help="Its team, by name or id; required if you are in several.")] = "",
 ) -> None:
-    """Approve the machine that shows this code, after showing what it reports of itself."""
+    """Approve the machine that shows this code, after displaying its self-reported details."""
     with connect() as client:
         found = _shown(client, code)
         typer.echo(WARNING, err=True)

@@ -29,7 +29,7 @@ app = Noun(
 )
 #: Characters of a thread's id, and of its short form; threads among which a short form is looked up.
 FULL_ID_LENGTH, SHORT_ID_LENGTH, SEARCHED = 39, 15, 1000
-#: Bytes that are read from a pipe at most.
+#: Maximum bytes read from a pipe.
 PIPE_CAP = 4 * 1024 * 1024
 InThread = Annotated[str, typer.Option("--thread", metavar="THREAD", help="Continue this conversation.")]
 Continue = Annotated[bool, typer.Option("--continue", "-c", help="Continue the latest conversation.")]
@@ -96,7 +96,7 @@ def chat_loop(context: typer.Context, thread: InThread = "", latest: Continue = 
 
 
 class Conversation:
-    """Takes what a person types. Only the line directly after a plan can decide it."""
+    """Handles the user's input. Only the line directly after a plan can decide it."""
 
     def __init__(self, client: Client, thread_id: str) -> None:
         """Continue a thread, or start one with the first question."""
@@ -104,7 +104,7 @@ class Conversation:
         self._plan: AgentAnswer | None = None
 
     def handle_line(self, line: str) -> None:
-        """Decide the plan, start afresh, or ask."""
+        """Approve or deny the plan, start a new thread, or ask a question."""
         word, plan = line.lower(), self._plan
         if plan is not None and word in {"y", "yes", "n", "no"}:
             self._plan = None
@@ -176,7 +176,7 @@ def approve(
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Carry out the plan of an answer."""
+    """Approve and run the plan of an answer."""
     with connect() as client:
         actions = _pending(client, run, steps or [])
         if not yes:
@@ -239,7 +239,7 @@ def _decide(
 def _pending(client: Client, run_id: str, steps: Sequence[str]) -> list[PendingAction]:
     run = client.run_status(run_id)
     if not run.pending_actions:
-        raise Conflict(f"The run is {run.status} and has no action that waits; ask again for a new plan.")
+        raise Conflict(f"The run is {run.status} and has no pending action; ask again for a new plan.")
     known = {name.lower(): action for action in run.pending_actions for name in (action.step_id, action.id)}
     if unknown := [step for step in steps if step.lower() not in known]:
         waiting = ", ".join(action.step_id for action in run.pending_actions)
@@ -278,7 +278,7 @@ def _lines() -> Iterator[str]:
         return
     with contextlib.suppress(ImportError):
         importlib.import_module("readline")  # gives input() editing and history
-    view.note("Ask about your fleet. /help lists examples, /new starts afresh, Ctrl-D ends.")
+    view.note("Ask about your fleet. /help lists examples, /new starts over, Ctrl-D exits.")
     with contextlib.suppress(EOFError):
         while True:
             typer.echo()

@@ -46,7 +46,7 @@ def with_progress(events: Iterator[RunLogEntry]) -> Generator[RunLogEntry, None,
 
 
 def show_plan(actions: Sequence[PendingAction]) -> None:
-    """Write all that an approval would start."""
+    """Print the actions that an approval would start."""
     note("\nWaiting for your approval:")
     for action in actions:
         note(f"  {action.step_id}  {action.kind.replace('_', ' ')}: {action.target} ({action.risk} risk)")

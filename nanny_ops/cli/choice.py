@@ -8,7 +8,7 @@ import typer
 from nanny_ops.protocol.choice import refusal
 from nanny_ops.protocol.operation import Outcome, Status
 
-#: More than these are not listed in the help of an option.
+#: Maximum number of choices listed in the help of an option.
 MAX_LISTED = 8
 
 

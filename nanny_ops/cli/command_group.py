@@ -44,7 +44,7 @@ class Noun(typer.Typer):
     """The commands of a noun."""
 
     def __init__(self, help: str = "", **given: Any) -> None:  # noqa: A002  typer's name
-        """Take the help text of the noun."""
+        """Initialize with the help text of the noun."""
         super().__init__(
             help=help or None, **{"cls": NounGroup, "no_args_is_help": True, "add_completion": False, **given}
         )
@@ -73,7 +73,7 @@ class NounCommand(TyperCommand):
     """One command."""
 
     def __init__(self, name: str | None, *, params: list[Any] | None = None, **given: Any) -> None:
-        """Take what typer has read from a function, and add what all commands have."""
+        """Initialize from typer's parameters, and add the common options."""
         params = list(params or [])
         if shown := next((param for param in params if "--json" in param.opts), None):
             text = "Show every column, one line per row."

@@ -125,7 +125,7 @@ class Values:
     """Completes the value of one parameter."""
 
     def __init__(self, param: Any) -> None:
-        """Take the parameter, which knows its choices and files itself."""
+        """Initialize with the parameter, which provides its choices and files."""
         self._param, self._own = param, param.shell_complete
 
     def __call__(self, ctx: Any, incomplete: str) -> list[Any]:

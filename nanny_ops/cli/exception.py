@@ -79,7 +79,7 @@ def show_exception(exception: Key, as_json: AsJson = False) -> None:
 
 @app.command("remove")
 def remove(exception: Key) -> None:
-    """End a hold, also for waiting orders; orders that run keep it."""
+    """End a hold, also for waiting orders; running orders keep it."""
     with connect() as client:
         ended = client.remove_exception(exception)
     typer.echo(f"{ended.package} is no longer held back by {ended.id}.")
@@ -93,7 +93,7 @@ def print_affected_orders(changed: PackageException, effect: str) -> None:
         print(f"It counts at once: {number} {effect} {changed.package}.", file=sys.stderr)
     for order in changed.unreached:
         label = "an apply" if order.mode == "apply" else "a dry run"
-        print(f"Too late for {order.operation_id}, {label} on {order.target} that runs already.", file=sys.stderr)
+        print(f"Too late for {order.operation_id}, {label} on {order.target} that is already running.", file=sys.stderr)
 
 
 def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:

@@ -9,7 +9,7 @@ class FastConverter:
     """Passes simple values through; for others pydantic is loaded, which takes 0.2 s."""
 
     def __init__(self, param: Any) -> None:
-        """Take the parameter whose values to convert."""
+        """Initialize with the parameter whose values to convert."""
         self._kind, self._info = param.type_descriptor.annotation, param.type_descriptor.parameter_info
         self._thorough = param.get_runtime_param
 

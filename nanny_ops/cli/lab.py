@@ -70,7 +70,7 @@ def up(
 
 @app.command()
 def down() -> None:
-    """Remove what killed labs have left behind; a lab that still runs is ended by Ctrl-C in its own terminal."""
+    """Clean up after killed labs; stop a running lab with Ctrl-C in its own terminal."""
     cache = cache_dir(dict(os.environ))
     for lab_id in cleanup.purge(cache):
         print(f"removed what lab {lab_id} had left")
@@ -81,7 +81,7 @@ def down() -> None:
 
 
 def _interrupt(*_: object) -> None:
-    """End the lab once; a second signal must not disturb the cleaning up."""
+    """End the lab once; a second signal must not interrupt the cleanup."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     raise _Interrupted

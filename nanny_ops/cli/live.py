@@ -67,7 +67,7 @@ class Live:
         on_terminal: bool | None = None,
         idle: Callable[[], None] = lambda: None,
     ) -> None:
-        """Take the orders by their ids."""
+        """Initialize with the orders by their ids."""
         self._orders, self._as_json, self._idle = dict(orders), as_json, idle
         self._to = to or sys.stderr
         terminal = self._to.isatty() if on_terminal is None else on_terminal

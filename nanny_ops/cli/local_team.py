@@ -27,7 +27,7 @@ class LocalTeams(LocalUsers):
         return self.within(step)
 
     def add_team(self, name: str) -> Team:
-        """Make a team. Raises ValidationFailed, Conflict."""
+        """Create a team. Raises ValidationFailed, Conflict."""
 
         def step(tx: Tx) -> Team:
             person = account.local(tx)
@@ -36,7 +36,7 @@ class LocalTeams(LocalUsers):
         return self.within(step)
 
     def rename_team(self, team: str, name: str) -> Team:
-        """Give a team another name. Raises NotFound, ValidationFailed, Conflict."""
+        """Rename a team. Raises NotFound, ValidationFailed, Conflict."""
 
         def step(tx: Tx) -> Team:
             person = account.local(tx)
@@ -68,7 +68,7 @@ class LocalTeams(LocalUsers):
         return self.within(lambda tx: service.remove_member(tx, account.local(tx), team, email, now()))
 
     def team_key(self, team: str, *, renew: bool = False) -> TeamKey:
-        """Return the SSH key of a team's playbooks, made if there is none. Raises NotFound, Conflict."""
+        """Return the SSH key of a team's playbooks, created if there is none. Raises NotFound, Conflict."""
 
         def step(tx: Tx) -> TeamKey:
             person = account.local(tx)

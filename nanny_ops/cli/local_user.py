@@ -62,7 +62,7 @@ class LocalUsers:
         return self.user(email).id, False
 
     def add_user(self, changes: Mapping[str, Any]) -> User:
-        """Make an account. Raises Conflict, ValidationFailed."""
+        """Create an account. Raises Conflict, ValidationFailed."""
         request = UserRequest(**changes)
         hashed = people.hash_password(request.password)
         kept = replace(request, password="")

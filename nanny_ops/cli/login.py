@@ -22,7 +22,7 @@ def login(
         bool, typer.Option("--password-stdin", help="Read the password from the first line of standard input.")
     ] = False,
     team: Annotated[
-        str, typer.Option(help="Work in this team alone, by name or id, until the next sign-in; by default NANNY_TEAM.")
+        str, typer.Option(help="Work only in this team, by name or id, until the next sign-in; by default NANNY_TEAM.")
     ] = "",
     ca_file: Annotated[
         Path | None, typer.Option(help="Authority (PEM) of the control plane's certificate; it is remembered.")
@@ -31,7 +31,7 @@ def login(
         bool, typer.Option("--trust", help="Show the certificate's fingerprint and ask whether to trust it.")
     ] = False,
     fingerprint: Annotated[
-        str, typer.Option(help="Trust the certificate if this is its SHA-256, without a question.")
+        str, typer.Option(help="Trust the certificate if this is its SHA-256, without a prompt.")
     ] = "",
 ) -> None:
     """Sign in to a control plane.

@@ -32,7 +32,7 @@ PATCH_OPTIONS = (
 
 
 class RunByDefault(NounGroup):
-    """Takes ``node patch pve1`` as ``node patch run pve1``."""
+    """Treats ``node patch pve1`` as ``node patch run pve1``."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Insert the command where none is named."""
@@ -59,7 +59,7 @@ class RawOptions(patch_run.RawOptions):
     migration_timeout: option.MigrationTimeout = "2h"
     reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
     max_wait: Annotated[str, typer.Option(help="Time to wait for a gate.", rich_help_panel=PANEL)] = "15m"
-    until: Annotated[str, typer.Option(help="When it must be over (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
+    until: Annotated[str, typer.Option(help="Deadline for its end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
 
 
 def with_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -82,11 +82,11 @@ def with_options(command: Callable[..., None]) -> Callable[..., None]:
 @with_options
 def run(
     nodes: Nodes,
-    apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Do it, or only show the plan.")] = False,
+    apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Run it, or only show the plan.")] = False,
     watch: Watch = False,
     **given: Any,
 ) -> None:
-    """Show the plan, or with --apply carry it out."""
+    """Show the plan, or with --apply run it."""
     typed = RawOptions(apply=apply, **given)
     request = _request(nodes, typed)
     with connect() as client:
@@ -126,13 +126,13 @@ def show_maintenance(maintenance: Key, watch: Watch = False, as_json: AsJson = F
 
 @app.command("pause")
 def pause(maintenance: Key, as_json: AsJson = False) -> None:
-    """Begin nothing more; what runs finishes."""
+    """Start no further step; running steps finish."""
     _act(maintenance, "pause", watch=False, as_json=as_json)
 
 
 @app.command("resume")
 def resume(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
-    """Check the gates again and go on."""
+    """Check the gates again and continue."""
     _act(maintenance, "resume", watch=watch, as_json=as_json)
 
 
@@ -143,7 +143,7 @@ def abort(
     watch: Watch = False,
     as_json: AsJson = False,
 ) -> None:
-    """Bring every guest home and end."""
+    """Migrate all guests back and end the maintenance."""
     _act(maintenance, "abort", watch=watch, as_json=as_json, force=force)
 
 

@@ -1,4 +1,4 @@
-"""The options that say how nodes are drained, for ``node patch`` and schedules."""
+"""The options for draining nodes, for ``node patch`` and schedules."""
 
 from typing import Annotated
 
@@ -13,7 +13,7 @@ WithLocalDisks = Annotated[
     bool, typer.Option("--with-local-disks", help="Copy disks on local storage.", rich_help_panel=PANEL)
 ]
 AllowDowntime = Annotated[
-    bool, typer.Option("--allow-downtime", help="Let guests stay that cannot move.", rich_help_panel=PANEL)
+    bool, typer.Option("--allow-downtime", help="Allow downtime of guests that cannot move.", rich_help_panel=PANEL)
 ]
 IgnoreServices = Annotated[
     bool, typer.Option("--ignore-services", help="Let members of a service be down together.", rich_help_panel=PANEL)

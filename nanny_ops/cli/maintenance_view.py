@@ -57,7 +57,7 @@ def show_maintenance(found: Maintenance, *, as_json: bool) -> None:
 
 
 def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed") -> None:
-    """Print each step until the maintenance rests; the exit code is 1 unless it is then in the ``wanted`` state.
+    """Print each step until the maintenance stops; the exit code is 1 unless it is then in the ``wanted`` state.
 
     With ``as_json`` each change is the whole maintenance on one line; a plan is printed once, at its end.
     """
@@ -72,7 +72,7 @@ def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed"
             if as_json and found != shown and not _is_plan(found):
                 print(json.dumps(asdict(shown := found)), flush=True)
     except KeyboardInterrupt:
-        typer.echo(f"It goes on; 'nanny-ops node patch abort {key}' ends it.", err=True)
+        typer.echo(f"It keeps running; 'nanny-ops node patch abort {key}' ends it.", err=True)
         raise typer.Exit(INTERRUPTED) from None
     if as_json:
         print(json.dumps(asdict(found)))
@@ -97,8 +97,8 @@ def _blocked(node: MaintenanceNode, gate: str) -> bool:
 
 def _next(found: Maintenance) -> str:
     if "resume" in found.actions:
-        return "'nanny-ops node patch resume' goes on; 'abort' brings the guests home."
-    return "'nanny-ops node patch NODE... --apply' does it." if _is_plan(found) and found.state == "completed" else ""
+        return "'nanny-ops node patch resume' continues; 'abort' migrates the guests back."
+    return "'nanny-ops node patch NODE... --apply' runs it." if _is_plan(found) and found.state == "completed" else ""
 
 
 def _node_row(found: Maintenance, node: MaintenanceNode) -> dict[str, Any]:

@@ -19,7 +19,7 @@ class Names:
     """Replaces ids by names, which are fetched at the first id of each kind."""
 
     def __init__(self, connect: Callable[[], Client]) -> None:
-        """Take the means to connect to the control plane."""
+        """Initialize with a function that connects to the control plane."""
         self._connect = connect
         self._known: dict[str, Mapping[str, str]] = {}
 

@@ -74,7 +74,7 @@ def refusal(policy: Policy, now: datetime, options: argparse.Namespace) -> str:
         )
     sha256 = options.script_sha256.lower()
     if sha256 == ANY_SCRIPT and policy.scripts is not None:
-        raise SettingsError("This policy names scripts; say which one with --script-sha256.")
+        raise SettingsError("This policy names scripts; select one with --script-sha256.")
     return policy.refuses(mode=options.mode, target=target, sha256=sha256) or policy.refuses_time(
         at, dry_run=options.mode == "dry-run"
     )

@@ -146,7 +146,7 @@ async def _health(client: ApiClient, agent_id: str) -> dict[str, Any]:
 def proxmox_state(settings: Settings, environ: Mapping[str, str]) -> dict[str, Any]:
     """Return whether the running agent reads Proxmox VE, since when, and what it cannot read and why."""
     if lock.holder(settings.state_dir) is None:
-        reason = _unreadable_for_agent(settings, environ) or "the daemon does not run"
+        reason = _unreadable_for_agent(settings, environ) or "the daemon is not running"
         return {"read": False, "since": "", "reason": reason}
     found = subscription.read(settings.state_dir, subscription.PROXMOX)
     if found is None:
@@ -169,7 +169,7 @@ def _subscription(settings: Settings) -> dict[str, Any]:
     running = lock.holder(settings.state_dir) is not None
     found = subscription.read(settings.state_dir) if running else None
     if found is None:
-        reason = "the daemon has not connected yet" if running else "the daemon does not run"
+        reason = "the daemon has not connected yet" if running else "the daemon is not running"
         return {"subscribed": False, "since": "", "reason": reason}
     return {"subscribed": not found.reason, "since": found.since, "reason": found.reason}
 
@@ -201,7 +201,7 @@ def helper_state(settings: Settings) -> dict[str, Any] | None:
 
 def _helper_rows(found: Mapping[str, Any] | None) -> list[tuple[str, str]]:
     if found is None:
-        return [("helper", "none: this process begins jobs itself")]
+        return [("helper", "none: this process starts jobs itself")]
     if not found["reachable"]:
         state = "does not answer" if found["installed"] else "is not there"
         return [("helper", f"{found['socket']} {state}"), ("", found["problem"])]

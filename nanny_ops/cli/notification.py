@@ -82,7 +82,7 @@ def change(
     enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target misses events.")] = None,
     as_json: AsJson = False,
 ) -> None:
-    """Change a target; what is not given stays."""
+    """Change a target; omitted options keep their values."""
     fields = _fields(url_file, secret_file, rules, events)
     if not fields and enabled is None:
         raise SettingsError("Give what to change, such as --rule digest or --disable.")

@@ -19,7 +19,7 @@ CAP = 16 * 1024
 
 
 def make(file: Path) -> Signer:
-    """Make a key: the private half in ``file`` (PEM, mode 0600), the public one beside it. Raises SettingsError."""
+    """Create a key: the private half in ``file`` (PEM, mode 0600), the public one beside it. Raises SettingsError."""
     private = Ed25519PrivateKey.generate()
     key = Signer(private)
     try:

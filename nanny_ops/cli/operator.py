@@ -77,7 +77,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
 NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for name, held in group.items()}
 #: Groups of which the help lists only the names, so that it fits a screen.
 BRIEF = frozenset({"Access", "Server"})
-#: Names that earlier releases had.
+#: Command names of earlier releases.
 ALIASES = {"exception": "hold", "upkeep": "pending"}
 INSTALL, SHOW = "--install-completion", "--show-completion"
 #: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
@@ -162,7 +162,7 @@ def version(
     install: bool = typer.Option(False, INSTALL, help="Install completion for this shell: bash, zsh or fish."),
     script: bool = typer.Option(False, SHOW, help="Print the completion script of this shell."),
 ) -> None:
-    """Patch Proxmox VE clusters safely at night, and find out why a guest is ill."""
+    """Patch Proxmox VE clusters safely, and diagnose faults in guests."""
     if team:
         os.environ["NANNY_TEAM"] = team  # where every command reads it
     if ca_file:

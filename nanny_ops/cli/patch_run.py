@@ -172,7 +172,7 @@ def run(**given: Any) -> None:
     """Order a dry run, or with --apply an update, on one target or a selection."""
     typed = RawOptions(**given)
     if (typed.wait or typed.quiet) and (typed.watch or typed.preview):
-        raise SettingsError("--wait and --quiet go with neither --watch nor --preview; leave one out.")
+        raise SettingsError("--wait and --quiet cannot be combined with --watch or --preview.")
     if typed.quiet and typed.as_json:
         raise SettingsError("--quiet prints no result; use --wait with --json.")
     order, select, exclusions = parse(typed)
@@ -287,7 +287,7 @@ def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     if agent:
         return find_agent(client, agent)["agent_id"], guest
     if not guest:
-        raise SettingsError("Give --agent to patch a host, --guest to patch a guest, or say which targets you mean.")
+        raise SettingsError("Give --agent to patch a host, --guest to patch a guest, or selection options.")
     found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
     return found["agent_id"], f"{found['kind']}-{found['vmid']}"
 

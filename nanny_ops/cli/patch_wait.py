@@ -1,4 +1,4 @@
-"""``patch run --wait``: wait for the end without live output, with an exit code for each kind of end."""
+"""``patch run --wait``: wait for the end without live output, with an exit code for each class of outcome."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

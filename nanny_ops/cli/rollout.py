@@ -27,12 +27,12 @@ COLUMNS: dict[str, Column] = {
     "created": ("created_at", age),
 }
 ACTIONS: dict[RolloutAction, str] = {
-    "pause": "Start nothing more until it is resumed.",
+    "pause": "Start no further order until it is resumed.",
     "halt": "Stop it as a failed ring does, with its alert.",
     "resume": "Continue; the failures that halted it are accepted.",
     "retry": "Try the failed and missed targets again.",
     "skip-ring": "Skip the rest of the current ring and its bake time.",
-    "abort": "End it for good; running orders finish.",
+    "abort": "End it permanently; running orders finish.",
 }
 Key = Annotated[str, id_argument("ROLLOUT", "rollouts")]
 Title = Annotated[str, typer.Argument(metavar="NAME")]

@@ -1,4 +1,4 @@
-"""The options that say what a rollout does: those of ``patch run``, with rings, reboots and approvals."""
+"""The options of a rollout: those of ``patch run``, with rings, reboots and approvals."""
 
 import inspect
 import re

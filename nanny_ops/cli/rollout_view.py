@@ -53,7 +53,7 @@ MAX_NAMED, MAX_LISTED = 5, 20
 
 
 def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
-    """Print a plan, with its summary last, where the eye is when the output stops."""
+    """Print a plan, with its summary last, so that it stays visible."""
     if as_json:
         show_one(asdict(plan), as_json=True)
         return
@@ -84,7 +84,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
 
 
 def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
-    """Print a rollout with its rings and the targets that need a look."""
+    """Print a rollout with its rings and the targets that need attention."""
     if as_json:
         show_one(asdict(rollout), as_json=True)
         return
@@ -127,7 +127,7 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
 
 
 def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
-    """Print each change until the rollout ends or halts; the exit code is 1 unless every target ended well."""
+    """Print each change until the rollout ends or halts; the exit code is 1 unless every target succeeded."""
     shown = None
     try:
         for _ in client.watch("orders", rollout.id):
@@ -138,7 +138,9 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
             if rollout.state in {*FINAL_STATES, "halted"}:
                 break
     except KeyboardInterrupt:
-        typer.echo(f"The rollout goes on; stop it with 'nanny-ops rollout pause {shortened(rollout.id)}'.", err=True)
+        typer.echo(
+            f"The rollout keeps running; stop it with 'nanny-ops rollout pause {shortened(rollout.id)}'.", err=True
+        )
         raise typer.Exit(exit_code.INTERRUPTED) from None
     if not as_json:
         print()

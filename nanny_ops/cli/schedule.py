@@ -98,7 +98,7 @@ def change(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Change what the options name; work that has started is not affected."""
+    """Change the given options; work that has started is not affected."""
     typed = _typed(context)
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
     names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
@@ -121,21 +121,21 @@ def pause(
     until: Annotated[str, typer.Option(help="A date or time in the zone of its window: 2027-01-07.")] = "",
     as_json: AsJson = False,
 ) -> None:
-    """Let no further target begin."""
+    """Pause a schedule; no further target starts."""
     with connect() as client:
         show_schedule(client.pause_schedule(schedule, until), as_json=as_json)
 
 
 @app.command("resume")
 def resume(schedule: Name, as_json: AsJson = False) -> None:
-    """End a pause, or take back a skip."""
+    """End a pause, or undo a skip."""
     with connect() as client:
         show_schedule(client.resume_schedule(schedule), as_json=as_json)
 
 
 @app.command("skip")
 def skip(schedule: Name, as_json: AsJson = False) -> None:
-    """Leave out the next occurrence."""
+    """Skip the next occurrence."""
     with connect() as client:
         show_schedule(client.skip_schedule(schedule), as_json=as_json)
 
@@ -164,7 +164,7 @@ def run_now(
 def list_runs(
     schedule: Name, as_json: AsJson = False, limit: Limit = 20, watch: Watched = False, every: Every = 5
 ) -> None:
-    """List what became of each occurrence, newest first."""
+    """List the result of each occurrence, newest first."""
     with connect() as client:
         row_of = schedule_view.to_run_row
         show_list(lambda: client.schedule_runs(schedule, limit), row_of, every * watch, as_json=as_json)

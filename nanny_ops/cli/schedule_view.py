@@ -1,4 +1,4 @@
-"""Schedules, their runs and their month, for people."""
+"""Schedules, their runs and their month, formatted for the terminal."""
 
 import sys
 from calendar import Calendar

@@ -34,7 +34,7 @@ app = Noun()
 #: Seconds that running requests get at shutdown; streams are closed at once and reconnect elsewhere.
 GRACE = 20
 #: Seconds that a connection without a request stays open: longer than proxies keep one (nginx 60, Caddy 120), since a
-#: request that meets the closing of its connection is lost.
+#: request sent while its connection closes is lost.
 IDLE = 150
 #: Bytes of a client's WebSocket message, unless max_message_length needs more.
 SOCKET_MESSAGE_CAP = 64 * 1024

@@ -38,7 +38,7 @@ def write_login(path: Path, credential: Credential) -> None:
 
 
 def read_login(path: Path) -> Credential | None:
-    """Return what is in the file, None where there is none. Raises SettingsError."""
+    """Return what is in the file, None if there is none. Raises SettingsError."""
     try:
         values = json.loads(path.read_text())
         return Credential(
@@ -55,7 +55,7 @@ class Renewal(httpx.Auth):
     """Signs requests with the token of a session; programs that share the session use each other's new tokens."""
 
     def __init__(self, path: Path, credential: Credential, clock: Callable[[], float] = time.time) -> None:
-        """Take what is in the login file now."""
+        """Initialize with the current content of the login file."""
         self._path, self._credential, self._clock = path, credential, clock
         self._expiry_checked = False
 
@@ -83,7 +83,7 @@ class Renewal(httpx.Auth):
         )
 
     def _renew(self) -> Generator[httpx.Request, httpx.Response, bool]:
-        """Get another token; False where the session is over, or the login file holds another one by now."""
+        """Get another token; False if the session has ended, or the login file now holds another one."""
         if not self._path.exists():  # signed out by another program
             return False
         with private_file.locked(self._path):

@@ -117,7 +117,7 @@ def change(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Change what the options name, also for an occurrence that is open."""
+    """Change the given options, also for an open occurrence."""
     with connect() as client:
         old = client.window(window)
         kept = {field.name: getattr(old, field.name) for field in fields(WindowRequest)} | {"name": rename or old.name}
@@ -170,7 +170,7 @@ def _parse_dates(text: str) -> dict[str, str]:
 
 
 def _read_calendar(source: str) -> dict[str, str]:
-    """Return a calendar by its URL or file; the file may hold a secret URL, which stays out of the arguments so."""
+    """Return a calendar by its URL or file; the file may hold a secret URL, to keep it out of the arguments."""
     if "://" in source:
         return {"url": source}
     try:

@@ -1,4 +1,4 @@
-"""Windows and their occurrences, for people."""
+"""Windows and their occurrences, formatted for the terminal."""
 
 import sys
 from collections.abc import Callable, Sequence

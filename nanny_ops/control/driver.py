@@ -1,4 +1,4 @@
-"""Advances parent orders, such as rollouts, when a child has ended or their time has come."""
+"""Advances parent orders, such as rollouts, when a child has ended or their wakeup is due."""
 
 import asyncio
 from collections.abc import Callable

@@ -34,7 +34,7 @@ from nanny_ops.errors import Fenced, NannyError, RunFailed, Unavailable
 from nanny_ops.protocol.clock import micros, now
 
 log = structlog.get_logger()
-#: Seconds that a lease lasts, and between two renewals.
+#: Duration of a lease and interval of renewals, in seconds.
 LEASE, RENEW = 15, 3
 #: Seconds to pause after a read that found nothing new: every event of the fleet wakes the executor.
 MIN_INTERVAL = 0.02
@@ -78,7 +78,7 @@ class Executor:
     _started_at: int = 0
 
     def start(self) -> None:
-        """Begin, once the store is ready."""
+        """Start; the store must be ready."""
         self._started_at = micros(self.clock())
         self._loop = asyncio.create_task(self._run_forever())
 
@@ -95,7 +95,7 @@ class Executor:
             events.notify_others(tx)
 
         if held:
-            with contextlib.suppress(Unavailable):  # the leases lapse instead
+            with contextlib.suppress(Unavailable):  # the leases expire instead
                 await self.database.write(release)
 
     async def step(self) -> list[OpenJob]:
@@ -170,7 +170,7 @@ class Executor:
             job = Job(order, self.database, self.settings, self.clock, self.models)
             result: dict[str, Any] = await self._modules[name].perform(job)
         except NannyError as error:
-            if type(error) is Unavailable:  # the database is unavailable; the job continues when its lease has lapsed
+            if type(error) is Unavailable:  # the database is unavailable; the job continues when its lease has expired
                 raise
             return error
         except Exception as error:  # a defect fails one job, with a trace in the log only

@@ -40,7 +40,7 @@ class Notifier:
         self._loop = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
-        """Stop the loop, and give attempts under way some time to finish."""
+        """Stop the loop, and give running attempts some time to finish."""
         if (loop := self._loop) is not None:
             self._loop = None
             loop.cancel()

@@ -70,7 +70,7 @@ class PlaybookRunner:
     _swept: datetime | None = None
 
     def start(self) -> None:
-        """Begin, once the store is ready."""
+        """Start; the store must be ready."""
         self._task = asyncio.create_task(self._run_forever())
 
     async def stop(self) -> None:
@@ -209,7 +209,7 @@ class PlaybookRunner:
         result = await asyncio.to_thread(folder.read_result)
         if result is None:
             met = await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
-            left = f" {met} processes that it had left were ended." if met else ""
+            left = f" {met} leftover processes were killed." if met else ""
             result = RunResult(outcome=RunOutcome.UNKNOWN, reason=LOST + left)
         await self._end(run, result)
         return False

@@ -25,14 +25,16 @@ ALL_CHATS = "*"
 Translation = tuple[ChatEventType, str, dict[str, Any]] | None
 
 
-@router.post("/api/messages", responses={409: {"description": "The chat is full, or the key had another message"}})
+@router.post(
+    "/api/messages", responses={409: {"description": "The chat is full, or the key was used for another message"}}
+)
 async def create_message(
     body: ChatRequest,
     person: AsAsker,
     control: Control,
     key: Annotated[str, Header(alias="Idempotency-Key", max_length=255)] = "",
 ) -> ChatReceipt:
-    """Send a message to the assistant. ``/new`` starts the chat afresh, and ``/help`` lists what can be asked."""
+    """Send a message to the assistant. ``/new`` starts a new thread, and ``/help`` lists what can be asked."""
     check_key("chat_id", body.chat_id)
     question = Question(
         text=body.content,

@@ -15,7 +15,7 @@ router = Router(prefix="/api", tags=["settings"])
 
 
 class ConfigFeatures(BaseModel):
-    """What is switched on. The control plane never sends usage analytics."""
+    """The enabled features. The control plane never sends usage analytics."""
 
     oauth_enabled: bool
     rate_limits_enabled: bool

@@ -47,7 +47,7 @@ async def list_corpora(person: AsReader, control: Control, page: Page) -> list[C
 
 @router.post("", responses=CONFLICT, dependencies=[INVALID_IS_400])
 async def create_corpus(body: CorpusRequest, person: AsReader, control: Control) -> Corpus:
-    """Create a corpus, which takes documents at once. Needs the role operator."""
+    """Create a corpus, which accepts documents immediately. Needs the role operator."""
     now = control.clock()
     created = await control.database.write(lambda tx: service.to_response(tx, service.create(tx, person, body, now)))
     return replace(created, status="creating")

@@ -9,7 +9,7 @@ add_routes(
     router,
     "drain",
     result=Route(
-        "Take the result of a drain order, with the reading of a check. Idempotent; the first result stands.",
+        "Store the result of a drain order, with the reading of a check. Idempotent; the first result is kept.",
         {
             403: {"description": "The order belongs to another agent"},
             404: {"description": "No such order"},

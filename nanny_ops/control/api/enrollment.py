@@ -113,5 +113,5 @@ async def _settle(control: Control, step: Any) -> TokenAnswer:
     outcome: service.Outcome = await control.database.write(step)
     if outcome.refusal is not None:
         raise outcome.refusal
-    assert outcome.answer is not None  # noqa: S101  an outcome has one of both
+    assert outcome.answer is not None  # noqa: S101  an outcome has one of the two
     return outcome.answer

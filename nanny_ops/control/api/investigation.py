@@ -38,7 +38,7 @@ from nanny_ops.protocol.operation import Outcome, Status
 T = TypeVar("T")
 router = Router(prefix="/api/investigations", tags=["investigations"])
 REQUEST, TURN = TypeAdapter(InvestigationRequest), TypeAdapter(InvestigationTurn)
-#: The model that a completion names if its turn names none; the settings decide who answers.
+#: The model that a completion names if its turn names none; the settings select the actual model.
 DEFAULT_MODEL = "tensorzero::function_name::diagnose_and_heal"
 #: Fields that look as if they named a guest. Other unknown fields are ignored, as in release 0.1.0.
 MISNAMED_FIELDS = ("lxc_id", "guest", "guest_id", "vm_id")
@@ -125,9 +125,9 @@ async def list_investigations(
     status: Literal["pending", "delivered", "in_progress", "running", "completed", "failed", "cancelled", "expired"]
     | None = None,
     outcome: Outcome | None = None,
-    id_prefix: Annotated[str | None, Query(alias="id", max_length=64, description="Only ids that begin so")] = None,
+    id_prefix: Annotated[str | None, Query(alias="id", max_length=64, description="Only ids with this prefix")] = None,
 ) -> Any:
-    """List investigations, newest first; filters must all hold."""
+    """List investigations, newest first; all filters must match."""
     stored = Status.RUNNING if status == "in_progress" else status
     given = {"agent_id": agent_id, "status": stored, "outcome": outcome, "id": id_prefix}
     filters = {name: str(value) for name, value in given.items() if value is not None}
@@ -136,7 +136,7 @@ async def list_investigations(
 
 @router.get("/{investigation_id}", responses=MISSING)
 async def get_investigation(investigation_id: str, caller: AsAnyone, control: Control) -> Investigation:
-    """Show an investigation with its diagnosis, to people of the team and to its agent."""
+    """Show an investigation with its diagnosis, to members of the team and to its agent."""
     return await control.database.read(
         lambda tx: service.KIND.to_detail(tx, service.get(tx, caller, investigation_id), control.clock())
     )
@@ -170,7 +170,7 @@ async def approve_investigation_action(
 async def report_investigation(
     investigation_id: str, body: InvestigationReport, agent: AsAgent, control: Control
 ) -> Investigation:
-    """Say why an investigation ended; one that has ended before stays as it is."""
+    """Report why an investigation ended; one that has already ended is unchanged."""
     operation, new = await control.database.write(
         lambda tx: service.report(tx, agent, investigation_id, body, control.clock())
     )

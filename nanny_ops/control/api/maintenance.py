@@ -23,7 +23,7 @@ ACTION_RESPONSES: dict[int | str, dict[str, Any]] = {
     409: {"description": "Its state does not allow it"},
 }
 CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
-    200: {"description": "The maintenance that the same Idempotency-Key started before", "model": Maintenance},
+    200: {"description": "The maintenance that the same Idempotency-Key started earlier", "model": Maintenance},
     400: {"description": "No shipped script fits a node"},
     403: ACTION_RESPONSES[403],
     404: {"description": "No such node, team or script"},
@@ -59,19 +59,19 @@ add_routes(
 
 @router.post("/{order_id}/pause", responses=ACTION_RESPONSES)
 async def pause_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
-    """Begin nothing more; a running migration, patch or reboot finishes. Needs the role operator."""
+    """Start no further step; a running migration, patch or reboot finishes. Needs the role operator."""
     return await _act(control, person, order_id, "pause")
 
 
 @router.post("/{order_id}/resume", responses=ACTION_RESPONSES)
 async def resume_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
-    """Check the gates again and go on; a failed step is repeated. Needs the role operator."""
+    """Check the gates again and continue; a failed step is repeated. Needs the role operator."""
     return await _act(control, person, order_id, "resume")
 
 
 @router.post("/{order_id}/abort", responses=ACTION_RESPONSES)
 async def abort_maintenance(order_id: str, person: AsPerson, control: Control, force: Force = False) -> Maintenance:
-    """Let a running patch or reboot finish, bring every guest home, and end. Needs the role operator."""
+    """Let a running patch or reboot finish, migrate all guests back, and end. Needs the role operator."""
     return await _act(control, person, order_id, "abort", force=force)
 
 

@@ -69,7 +69,7 @@ async def delete_notification_target(target: str, person: AsPerson, control: Con
 
 @router.post("/{target}/test")
 async def send_test_notification(target: str, person: AsPerson, control: Control) -> NotificationDelivery:
-    """Send a test message now, without retries; ``status`` tells whether it was accepted. Needs the role admin."""
+    """Send a test message now, without retries; ``status`` shows whether it was accepted. Needs the role admin."""
     now = control.clock()
     row = await control.database.read(lambda tx: service.writable(tx, person, target))
     await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))

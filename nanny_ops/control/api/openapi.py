@@ -25,7 +25,11 @@ OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent"), ("get", 
 INSTANT = "2026-01-31T02:00:00.000Z"
 MEANINGS = {
     400: ("bad_request", "BAD_REQUEST", "The request cannot be understood, or a field is wrong"),
-    401: ("unauthorized", "AUTH_FAILED", "The token is missing, malformed, expired or not one of ours"),
+    401: (
+        "unauthorized",
+        "AUTH_FAILED",
+        "The token is missing, malformed, expired or not issued by this control plane",
+    ),
     403: ("forbidden", "AUTH_UNAUTHORIZED", "The token's holder may not do this, or was revoked"),
     404: ("not_found", "DB_RECORD_NOT_FOUND", "Not found, or owned by another team"),
     413: ("too_large", "PAYLOAD_TOO_LARGE", "The body is larger than allowed"),

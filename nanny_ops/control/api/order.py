@@ -189,7 +189,7 @@ CREATE_RESPONSES: Responses = {
     200: {"description": "The order that the same Idempotency-Key created before", "model": Order},
     400: {"description": "No shipped script fits the target"},
     409: {
-        "description": "The agent is revoked or does not carry out such orders, the target has such an order already, "
+        "description": "The agent is revoked or does not support such orders, the target has such an order already, "
         "or the key was used for another request"
     },
 }

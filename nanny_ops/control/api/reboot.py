@@ -23,7 +23,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **MISSING,
     200: {"description": "The reboot that the same Idempotency-Key created before", "model": Reboot},
     409: {
-        "description": "The target has an open reboot, the agent is revoked or does not carry out reboots, or the key "
+        "description": "The target has an open reboot, the agent is revoked or does not support reboots, or the key "
         "was used for another request"
     },
 }

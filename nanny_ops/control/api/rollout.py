@@ -1,4 +1,4 @@
-"""Rollouts: plan, start, approve, steer and look at them."""
+"""Rollouts: plan, start, approve, control, list and show them."""
 
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, ClassVar
@@ -45,7 +45,7 @@ REFUSED: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     409: {"description": "The state does not allow it, the plan has changed, or the key was used for another request"},
 }
-REPEATED = {"description": "The rollout that the same Idempotency-Key made before", "model": Rollout}
+REPEATED = {"description": "The rollout that the same Idempotency-Key created before", "model": Rollout}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -174,7 +174,7 @@ async def retry_rollout(rollout_id: str, person: AsPerson, control: Control) -> 
 
 @router.post("/{rollout_id}/abort", responses=REFUSED)
 async def abort_rollout(rollout_id: str, person: AsPerson, control: Control) -> Rollout:
-    """End a rollout for good; running orders finish."""
+    """End a rollout permanently; running orders finish."""
     return await act(control, person, rollout_id, "abort")
 
 
@@ -187,7 +187,7 @@ async def skip_rollout_ring(rollout_id: str, person: AsPerson, control: Control,
 async def act(
     control: State, person: Person, rollout_id: str, action: RolloutAction, ring: int | None = None
 ) -> Rollout:
-    """Carry out an action. Raises NotFound, Forbidden, Conflict."""
+    """Apply an action. Raises NotFound, Forbidden, Conflict."""
     return await control.database.write(
         lambda tx: rollout_action.act(tx, person, rollout_id, action, control.clock(), ring)
     )

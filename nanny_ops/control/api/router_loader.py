@@ -24,7 +24,7 @@ class Router(APIRouter):
     """A router whose operation ids are the names of its functions; FastAPI's default appends path and method."""
 
     def __init__(self, **options: Any) -> None:
-        """Take the options of APIRouter."""
+        """Accept the options of APIRouter."""
         super().__init__(generate_unique_id_function=lambda route: route.name, **options)
 
 
@@ -38,7 +38,7 @@ class RouterLoader:
     """Adds routers to an app, always in the order of the table, whichever is needed first."""
 
     def __init__(self, app: FastAPI, sections: Mapping[str, Iterable[str]]) -> None:
-        """Take the full names of modules with the sections that each serves."""
+        """Initialize with the full names of modules and the sections that each serves."""
         self.direct: dict[tuple[str, str], Direct] = {}
         self._app = app
         self._routers: dict[str, APIRouter] = {}

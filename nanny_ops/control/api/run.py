@@ -40,7 +40,7 @@ Key = Annotated[str, Header(alias="Idempotency-Key", max_length=255)]
 CREATE_RESPONSES: Responses = {
     403: {"description": "Another person's thread"},
     404: {"description": "No such thread"},
-    409: {"description": "The thread is archived or full, or the id or key had another question"},
+    409: {"description": "The thread is archived or full, or the id or key was used for another question"},
 }
 MISSING: Responses = {404: {"description": "You have no such run"}}
 FOLLOWED: Responses = {**STREAM, **MISSING, 204: {"description": "The run has ended, and nothing follows that event"}}
@@ -117,7 +117,7 @@ async def list_thread_runs(
 
 @router.get("/{run_id}/status", responses=MISSING)
 async def get_run_status(run_id: str, person: AsUser, control: Control) -> RunProgress:
-    """Show how far a run is, and which actions wait for a decision."""
+    """Show the progress of a run and its pending actions."""
     return service.to_progress(await control.database.read(lambda tx: service.get(tx, person, run_id)), control.clock())
 
 
@@ -151,7 +151,7 @@ async def stream_run(run_id: str, request: Request, person: AsUser, control: Con
 async def cancel_run(
     run_id: str, request: Request, person: Annotated[Person, Depends(reader)], control: Control
 ) -> RunProgress:
-    """Cancel a run, or deny all actions that it has proposed; whoever may ask may cancel."""
+    """Cancel a run, or deny all actions that it has proposed; needs the same rights as asking."""
     count_request(request, person.id)
     await turn.cancel(control, person, run_id)
     return await get_run_status(run_id, person, control)

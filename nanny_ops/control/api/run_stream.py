@@ -30,7 +30,7 @@ STREAM: dict[int | str, dict[str, Any]] = {
         "content": {"text/event-stream": {"schema": {"type": "string"}, "itemSchema": _EVENT}},
     }
 }
-#: Events read at once, open streams of one person, and seconds in which a reader must take what it is sent.
+#: Events read at once, open streams of one person, and seconds in which a reader must accept what it is sent.
 PAGE, PER_PERSON, SEND_TIMEOUT = 100, 100, 60.0
 
 
@@ -76,7 +76,7 @@ class Feed:
 
 
 class RunStream(Response):
-    """Sends the events after a position as fast as the reader takes them, for as long as its token is valid."""
+    """Sends the events after a position as fast as the reader consumes them, for as long as its token is valid."""
 
     media_type = "text/event-stream"
 
@@ -102,7 +102,7 @@ class RunStream(Response):
             except NannyError as error:
                 await _put(send, self._feed.encode_error(error))
             await send({"type": "http.response.body", "body": b"", "more_body": False})
-        except TimeoutError:  # the reader takes nothing; it may come back with its last id
+        except TimeoutError:  # the reader is stalled; it may reconnect with its last id
             return
         finally:
             gone.cancel()

@@ -67,7 +67,7 @@ class ScheduleDefinition(ScheduleRequest):
 
 @dataclass(frozen=True, kw_only=True)
 class Pause(SchedulePause):
-    """A pause; unknown fields are refused, since a misspelt end would pause for ever."""
+    """A pause; unknown fields are refused, since a misspelt end would pause indefinitely."""
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
@@ -120,7 +120,7 @@ async def get_schedule_calendar(
     time_zone: Annotated[str, Query(max_length=64, description="By default that of all windows, else UTC.")] = "",
     schedule: Only = "",
 ) -> ScheduleCalendar:
-    """Show the past runs and coming occurrences of a month."""
+    """Show the past runs and upcoming occurrences of a month."""
     return await control.database.read(
         lambda tx: schedule_calendar.month(tx, person, month, time_zone, schedule, control.clock())
     )
@@ -164,7 +164,7 @@ async def delete_schedule(schedule_id: Key, person: AsPerson, control: Control) 
 async def list_schedule_runs(
     schedule_id: Key, person: AsPerson, control: Control, paging: Paging
 ) -> Listed[ScheduleRun]:
-    """List what became of each occurrence, newest first."""
+    """List the result of each occurrence, newest first."""
     found, total = await control.database.read(
         lambda tx: schedule_view.page_of_runs(tx, service.visible(tx, person, schedule_id), paging.limit, paging.offset)
     )
@@ -178,20 +178,20 @@ async def pause_schedule(
     control: Control,
     body: Annotated[Pause | None, Body(openapi_examples=PAUSE)] = None,
 ) -> Schedule:
-    """Let no further target begin, until a time or until it is resumed; needs the role operator."""
+    """Pause a schedule until a given time or until it is resumed; needs the role operator."""
     until = body.until if body else ""
     return await _write(control, lambda tx, now: service.pause(tx, person, schedule_id, until, now))
 
 
 @router.post("/{schedule_id}/resume", responses=REFUSED)
 async def resume_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
-    """End a pause and take back a skip; needs the role operator."""
+    """End a pause and undo a skip; needs the role operator."""
     return await _write(control, lambda tx, now: service.resume(tx, person, schedule_id, now))
 
 
 @router.post("/{schedule_id}/skip", responses=REFUSED)
 async def skip_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
-    """Leave out the next occurrence; repeating the request skips no further one. Needs the role operator."""
+    """Skip the next occurrence; repeating the request skips no further one. Needs the role operator."""
     return await _write(control, lambda tx, now: service.skip(tx, person, schedule_id, now))
 
 
@@ -210,7 +210,7 @@ async def run_schedule(
 async def _check(
     control: State, person: Person, key: str, body: ScheduleRequest
 ) -> tuple[ScheduleRequest, Schedule, int]:
-    """Check a definition beside the writer; return it with defaults, as it would be shown, and the team's revision."""
+    """Check a definition outside the writer; return it with defaults, as it would be shown, and the team's revision."""
     settings = control.settings
     policy = patch_option.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
     request = replace(body, policy=policy)

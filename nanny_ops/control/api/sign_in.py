@@ -111,7 +111,7 @@ async def start_single_sign_on(
 async def finish_single_sign_on(
     request: Request, control: Control, code: Parameter = "", state: Parameter = "", error: Parameter = ""
 ) -> RedirectResponse:
-    """Take the provider's answer, and redirect to ``next`` with a session or an error."""
+    """Handle the provider's response, and redirect to ``next`` with a session or an error."""
     from nanny_ops.control.services import oidc
 
     now, cookie = control.clock(), browser.host_cookie(request, ATTEMPT)

@@ -39,7 +39,7 @@ class Item(NamedTuple):
 
 
 def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, bool]:
-    """Return one person's or all events after ``seq``, the position to continue from, and whether more are there."""
+    """Return one person's or all events after ``seq``, the position to continue from, and whether there are more."""
     last = events.last_order_seq(tx)
     found = runs.events_after(tx, seq, BATCH, owner_id)
     more = len(found) == BATCH
@@ -115,7 +115,7 @@ class Connection:
             self.offer(item)
 
     def reply(self, kind: str, **fields: Any) -> None:
-        """Queue a frame that is no event."""
+        """Queue a frame that is not an event."""
         self.offer(Item(0, [frames.encode(kind, self.control.clock().timestamp(), **fields)]))
 
     def refuse(self, error: NannyError) -> None:
@@ -134,7 +134,7 @@ class Connection:
         self._wake()
 
     def close(self, code: int, reason: str) -> None:
-        """Stop taking messages and events; the first code counts."""
+        """Stop accepting messages and events; the first close code is used."""
         if self.closing is None:
             self.closing = code, reason
             if self.deadline is not None:

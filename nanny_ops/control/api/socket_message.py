@@ -22,7 +22,7 @@ from nanny_ops.errors import BadRequest, Forbidden, MessageInvalid, NannyError, 
 from nanny_ops.protocol import choice
 from nanny_ops.protocol.run import Decision
 
-#: Messages that may wait for their turn, and invalid ones in a row that close the connection.
+#: Maximum queued messages, and invalid ones in a row that close the connection.
 QUEUE, STRIKES = 100, 3
 Id = Annotated[str, Field(max_length=255)]
 

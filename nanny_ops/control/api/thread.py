@@ -53,7 +53,7 @@ async def update_thread(thread_id: str, body: ThreadRequest, person: AsUser, con
 
 @router.delete("/{thread_id}", responses=MISSING)
 async def delete_thread(thread_id: str, person: AsUser, control: Control) -> ThreadArchived:
-    """Archive a thread: it stays readable and takes no more messages. Idempotent."""
+    """Archive a thread: it stays readable and accepts no more messages. Idempotent."""
     await control.database.write(lambda tx: service.archive(tx, person, thread_id, control.clock()))
     return ThreadArchived()
 

@@ -64,12 +64,12 @@ async def get_websocket_stats(request: Request, person: AsUser) -> SocketStats:
 
 @router.get("/ws", include_in_schema=False)
 async def refuse_plain_request() -> None:
-    """Explain a request that is no handshake, which is what a proxy without WebSocket support passes on."""
+    """Explain a request that is not a handshake, which is what a proxy without WebSocket support passes on."""
     raise BadRequest("/ws is a WebSocket. A reverse proxy must pass on the headers Upgrade and Connection.")
 
 
 def hub_of(scope: Scope) -> Hub:
-    """Return the app's hub, made at the first use."""
+    """Return the app's hub, created on first use."""
     state = scope["app"].state
     hub: Hub = getattr(state, "sockets", None) or Hub(state.control)
     state.sockets = hub

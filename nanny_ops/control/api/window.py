@@ -45,7 +45,7 @@ Count = Annotated[int, Query(ge=1, le=500, description="Number of occurrences.")
 
 @dataclass(frozen=True, kw_only=True)
 class WindowDefinition(WindowRequest):
-    """A window; unknown fields are refused, since a misspelt blackout would not protect."""
+    """A window; unknown fields are refused, since a misspelt blackout would have no effect."""
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 

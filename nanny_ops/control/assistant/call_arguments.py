@@ -57,7 +57,7 @@ def to_call(view: FleetView, tool: str, clause: Clause, given: Mapping[str, Any]
 
 
 def explain_unknown(view: FleetView, tool: str, clause: Clause) -> None:
-    """Take unknown words as free text or as software where they stand as such. Raises NotFound for a machine's name."""
+    """Treat unknown words as free text or software, by their position. Raises NotFound for a machine's name."""
     fields = registry.find(tool).arguments.model_fields
     if "text" in fields or ("issue" in fields and search("{it}", clause.text)):
         clause.unknown.clear()
@@ -76,7 +76,7 @@ def unused_words(clause: Clause) -> list[str]:
 
 
 def _guests_on_nodes(view: FleetView, tool: str, clause: Clause, found: dict[str, Any]) -> dict[str, Any]:
-    """Read a node as a place where the clause is about the guests on it."""
+    """Treat a node as a location filter if the clause is about the guests on it."""
     hosts = {name: view.find(name)[0] for name in clause.arguments.get("targets", [])}
     hosts = {name: host for name, host in hosts.items() if host.is_node and host.ref == name}
     is_place = tool in {"inventory_search", "guest_metrics"} and search("{on_host}", clause.text)

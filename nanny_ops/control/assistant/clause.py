@@ -71,14 +71,14 @@ _STATES = {
 
 @dataclass
 class Clause:
-    """A part of a question. ``text`` has placeholders for names; ``arguments`` has all that it says."""
+    """A part of a question. ``text`` has placeholders for names; ``arguments`` has the values found in it."""
 
     text: str = ""
     intent: Intent | None = None
     arguments: dict[str, Any] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
     advisories: list[str] = field(default_factory=list)
-    #: What stands between it and the clause before, such as "and".
+    #: The conjunction between it and the previous clause, such as "and".
     joint: str = ""
 
     def add(self, name: str, value: str) -> None:
@@ -91,7 +91,7 @@ class Reader:
     """Reads questions about one fleet."""
 
     def __init__(self, view: FleetView) -> None:
-        """Take the fleet whose names count."""
+        """Initialize with the fleet whose names are resolved."""
         self._view = view
         self._other_names: dict[str, tuple[str, str, str] | None] = {}
 
@@ -104,7 +104,7 @@ class Reader:
         sources: list[str] = []
         found: list[Clause] = []
         for joint, typed in zip(pieces[::2], pieces[1::2], strict=True):
-            # In the list of a command, a guest that is called "backup" is no question about backups.
+            # In the list of a command, a guest named "backup" is not a question about backups.
             is_listed = found and search("{commands}", found[-1].text) and typed.strip() in self._view.names
             piece = f" named {typed}" if is_listed and intent.is_known_word(typed.strip()) else typed
             clause = self._read(piece, joint)
@@ -130,7 +130,7 @@ class Reader:
                 or ("exclude" in clause.arguments and before in {"and", "or"})
             )
             marked.append(self._mark(clause, "named" if word in quoted else before, word, after, excluding=excluding))
-        # The negation of a name is in ``exclude`` now, and must not also turn the question around.
+        # The negation of a name is in ``exclude`` now, and must not also invert the question.
         text = re.sub(rf"\b{_NOT} (?=GUEST|HOST|GROUP)", "", " ".join(marked))
         clause.text = text = _OPENING.sub("", text)
         clause.intent = intent.match(text)
@@ -150,7 +150,7 @@ class Reader:
         return clause
 
     def _mark(self, clause: Clause, before: str, word: str, after: str, *, excluding: bool) -> str:
-        """Note what a word names, and return its placeholder."""
+        """Record what a word names, and return its placeholder."""
         if re.fullmatch(r"(?:cve|dsa|usn|rhsa)-[\d:-]+", word):
             clause.advisories.append(word.upper())
             return "cve"
@@ -198,7 +198,7 @@ class Reader:
         clause.arguments["exclude"] = [*clause.arguments.get("exclude", []), *partly]
 
     def _label(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
-        """Resolve a word that stands beside "tag", "pool", "cluster", "window" or "storage"."""
+        """Resolve a word next to "tag", "pool", "cluster", "window" or "storage"."""
         if "window" in {before, after} and word in self._windows:
             return "window", self._windows[word], "WINDOW"
         if ("storage" in {before, after} or (before, after) == ("is", "on")) and word in self._labels["storages"]:
@@ -211,7 +211,7 @@ class Reader:
         return None
 
     def _target(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
-        """Resolve a host or guest; one that is called like a common word needs a word before it that says so."""
+        """Resolve a host or guest; one whose name is a common word needs a noun before it."""
         names = self._view.names
         word = word if word in names else re.sub(r"^(?:vm|ct|lxc|qemu)[-:]?(?=\d{3,9}$)", "", word)
         if word.isdecimal():

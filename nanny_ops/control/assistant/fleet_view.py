@@ -35,7 +35,7 @@ GIB = 2**30
 
 @dataclass(eq=False, slots=True)
 class Target:
-    """A host, guest or storage. ``agent`` carries out its orders; ``key`` is its name in usage and events."""
+    """A host, guest or storage. ``agent`` runs its orders; ``key`` is its name in usage and events."""
 
     id: str
     kind: str
@@ -74,17 +74,17 @@ class Target:
 
     @property
     def order_target(self) -> str:
-        """Return what orders call it."""
+        """Return its name as the target of an order."""
         return "host" if self.vmid is None else f"{self.kind}:{self.vmid}"
 
     def row(self, **values: Any) -> dict[str, Any]:
-        """Return a row of a result that begins with what identifies it."""
+        """Return a result row that begins with its identifying fields."""
         return {"name": self.name, "vmid": self.vmid, "node": self.node if self.vmid else None, **values}
 
 
 @dataclass
 class FleetView:
-    """What tools read."""
+    """The data that tools read."""
 
     tx: Tx
     person: Person

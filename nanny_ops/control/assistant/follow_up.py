@@ -1,4 +1,4 @@
-"""What a clause takes from those before it, in the same message or earlier in the thread."""
+"""Context that a clause inherits from earlier ones, in the same message or earlier in the thread."""
 
 import re
 from collections.abc import Sequence
@@ -51,7 +51,7 @@ class FollowUp:
         return re.sub(gap, lambda _: f" {name}", self.memory.question, count=1, flags=re.IGNORECASE)
 
     def to_investigation(self, clause: Clause, message: str) -> list[ToolCall]:
-        """Take a statement as a hint for the thread's running investigation, and a vague question as one about it."""
+        """Treat a statement as a hint for the thread's running investigation, and a vague question as one about it."""
         key, text = self.memory.investigation_id, clause.text
         found = orders.get(self.view.tx, key, "investigation", self.view.person.teams) if key else None
         if found is None or (self.last.tool and "investigation" not in self.last.tool):

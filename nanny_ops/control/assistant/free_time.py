@@ -1,4 +1,4 @@
-"""Find the schedule that ends the time of a plan: no target may be in two schedules whose windows are open."""
+"""Find the schedule that limits the period of a plan: no target may be in two schedules whose windows are open."""
 
 from collections.abc import Collection
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""Match a clause of a question against ``intents.toml``, and find the words that nothing explains."""
+"""Match a clause of a question against ``intents.toml``, and find unrecognised words."""
 
 import difflib
 import re

@@ -1,7 +1,7 @@
-"""What a model may add to each step. It chooses, ranks and words; it computes nothing and approves nothing.
+"""What a model may add to each step. It chooses, ranks and phrases; it computes nothing and approves nothing.
 
 When it chooses tools, it sees no text from machines or documents. Whenever it fails, exceeds a budget
-or gives an invalid answer, the deterministic result stands.
+or gives an invalid answer, the deterministic result is used.
 """
 
 import asyncio

@@ -14,7 +14,7 @@ class Layout:
     def __init__(
         self, capacity: Mapping[Target, float], homes: Mapping[Target, Target], groups: Mapping[Target, Sequence[str]]
     ) -> None:
-        """Take the GiB that each node offers, the node of each guest, and each guest's anti-affinity groups."""
+        """Initialize with the GiB of each node, the node of each guest, and each guest's anti-affinity groups."""
         self.capacity, self.homes, self._groups = dict(capacity), homes, groups
         self._memory = {guest: guest.memory for guest in homes}
         self._cores = {item: item.cores for item in (*capacity, *homes)}

@@ -27,7 +27,7 @@ class Shape(NamedTuple):
 
 
 def hourly_rate(option: Option) -> float:
-    """Return the price of an hour; a monthly rate counts where the hourly one is 0."""
+    """Return the hourly price; the monthly rate is used if the hourly one is 0."""
     return float(option.pricing["hourly_rate"] or option.pricing.get("monthly_rate", 0) / HOURS_PER_MONTH)
 
 
@@ -66,7 +66,7 @@ class PriceList:
         self._units = {place: self._unit_prices(node) for place, node in view.nodes.items()}
 
     def node(self, node: Target) -> float | None:
-        """Return the price of a node's hour."""
+        """Return the hourly price of a node."""
         option = self._option(node.team_id, "node", node.name)
         return None if option is None else hourly_rate(option)
 

@@ -20,7 +20,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import STEP_FINISHED, STEP_STARTED
 
-#: What people are told while a step runs.
+#: The status text shown while a step runs.
 ACTIVITIES = {
     "triage": "Reading the question",
     "data": "Collecting data",
@@ -59,7 +59,7 @@ class Recorder:
     _logged: set[tuple[Any, ...]] = field(default_factory=set)
 
     def resume(self, tx: Tx) -> tuple[RunState, Person]:
-        """Start the first unfinished step; return the state and who asks. Raises Forbidden."""
+        """Start the first unfinished step; return the state and the run's owner. Raises Forbidden."""
         order = self.job.order
         if order.lease_token > 1:
             earlier = events.of_order(tx, order.id, 0, service.MAX_EVENTS)
@@ -77,7 +77,7 @@ class Recorder:
         await self.job.write(lambda tx: self._log(tx, type_, {**data, "number": NUMBERS[step]}), durable=False)
 
     def finish_step(self, tx: Tx, step: str, state: RunState) -> Person:
-        """Store a step's result and start the next; return who asks, with their current rights. Raises Forbidden."""
+        """Store a step's result and start the next; return the run's owner with current rights. Raises Forbidden."""
         status = getattr(getattr(state.results, step), "status", "completed")
         self._log(tx, STEP_FINISHED, _step(step, status, NUMBERS[step]))
         store.change(tx, self.job.order.id, step=NUMBERS[step], state=to_builtins(state), answer=_answer(state))

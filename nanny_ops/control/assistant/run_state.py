@@ -27,7 +27,7 @@ Emit = Callable[[str, dict[str, Any]], Awaitable[None]]
 
 @dataclass(frozen=True, kw_only=True)
 class Context:
-    """Who asks, and what the steps may use; ``run_id`` is the id of the run's order."""
+    """The user and the dependencies of the steps; ``run_id`` is the id of the run's order."""
 
     database: Database
     settings: Settings
@@ -45,7 +45,7 @@ class Memory:
     calls: list[ToolCall] = field(default_factory=list)
     subjects: list[str] = field(default_factory=list)
     investigation_id: str = ""
-    #: The name in ``question`` that the assistant has asked about, empty if one was lacking; the answer replaces it.
+    #: The name in ``question`` that the assistant has asked about, empty if one was missing; the answer replaces it.
     unresolved: str | None = None
 
 
@@ -56,7 +56,7 @@ class RunState:
     question: str
     #: The text of each reference by its name.
     references: dict[str, str] = field(default_factory=dict)
-    #: Calls that the asker has chosen; triage then leaves the question alone.
+    #: Calls that the user has chosen; triage then does not parse the question.
     calls: list[ToolCall] = field(default_factory=list)
     memory: Memory = field(default_factory=Memory)
     results: RunResults = field(default_factory=RunResults)

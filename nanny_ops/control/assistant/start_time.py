@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 
 from nanny_ops.errors import ValidationFailed
 
-#: The hour at which a night begins, and how long work that starts at a time may go on.
+#: The hour at which a night begins, and the maximum duration of scheduled work.
 NIGHT, DURATION = 22, timedelta(hours=6)
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _HOURS = {"morning": 6, "noon": 12, "afternoon": 14, "evening": 19, "midnight": 24}
@@ -19,7 +19,7 @@ PARTS = re.compile(rf"\b(?:{_STAMP}|{_DATE}|{_DELAY}|{_CLOCK}|(?:next )?(?:{_WOR
 
 
 def parse(text: str, now: datetime, zone: tzinfo) -> datetime:
-    """Return the start, which lies in the past if "tonight" has begun. Raises ValidationFailed."""
+    """Return the start, which is in the past if "tonight" has begun. Raises ValidationFailed."""
     text = text.lower()
     local = now.astimezone(UTC if "utc" in text else zone).replace(second=0, microsecond=0)
     advice = "Say 'tonight', 'saturday at 02:00' or 'in 3 hours', or give a date and time."
@@ -62,7 +62,7 @@ def _read(text: str, now: datetime) -> datetime:
 
 
 def _time_of_day(text: str) -> timedelta:
-    """Return the time since midnight; the small hours of a day's night are on the next day."""
+    """Return the time since midnight; times after midnight belong to the next day."""
     found = re.search(rf"\b{_CLOCK}", re.sub(_DATE, "", text))
     if found is None:
         return timedelta(hours=next((_HOURS[word] for word in text.split() if word in _HOURS), NIGHT))

@@ -27,7 +27,7 @@ CONFIDENT = 0.8
 
 
 async def advance(context: Context, state: RunState, emit: Emit) -> RunState:
-    """Take the next step. Raises NannyError if triage or the data step fails; the others may."""
+    """Run the next step. Raises NannyError if triage or the data step fails; the others may."""
     step, started, left = state.next_step, time.monotonic(), TIME_LIMIT - state.seconds
     if step is None:
         return state
@@ -91,7 +91,7 @@ async def _triage(context: Context, state: RunState, advice: ModelAdvice) -> Tri
 
 
 async def _gather(calls: ToolCalls, advice: ModelAdvice) -> Findings:
-    """Take the data, optimization or actions step."""
+    """Run the data, optimization or actions step."""
     plan = calls.state.results.triage or Triage()
     try:
         for call in _calls_of(plan, calls.step):

@@ -1,4 +1,4 @@
-"""What a tool is, and the parts that results are made of."""
+"""The tool class, and helpers that build results."""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
@@ -27,7 +27,7 @@ _LAST_SECOND = 253_402_300_799
 class Tool:
     """A function of the fleet and arguments, which never writes. Its name and docstring are those of the tool.
 
-    A tool that changes something returns actions, and ``execute`` carries out one of them, given an idempotency key.
+    A tool that changes something returns actions, and ``execute`` runs one of them, given an idempotency key.
     """
 
     run: Callable[[FleetView, Any], ToolResult]
@@ -68,7 +68,7 @@ class Tool:
 
 
 def insufficient(reason: str, *sources: str) -> ToolResult:
-    """Return the answer that the data does not allow one."""
+    """Return a result that reports insufficient data."""
     return ToolResult(status="insufficient_data", summary=f"Insufficient data: {reason}", sources=list(sources))
 
 

@@ -23,17 +23,17 @@ T = TypeVar("T")
 MAX_CALLS = 12
 #: Seconds before each further attempt after a failure of the database.
 BACKOFF = (0.2, 1.0)
-#: Seconds that a run waits for an agent to begin an investigation and to end it, and between two looks. The next
+#: Seconds that a run waits for an agent to begin an investigation and to end it, and between two polls. The next
 #: message of the thread waits as long.
 START_WAIT, END_WAIT, POLL = 2.0, 15.0, 0.25
 
 
 def execute_action(tx: Tx, context: Context, action: Action) -> ActionOutcome:
-    """Carry out an approved action as the context's person. Raises Forbidden, and Conflict for an outdated plan."""
+    """Execute an approved action as the context's user. Raises Forbidden, and Conflict for an outdated plan."""
     context.person.require(action.team_id, "operator", "patch")
     execute = registry.find(action.tool).execute
     if execute is None:
-        raise Conflict("This step is advice; carry it out yourself.")
+        raise Conflict("This step is advice; perform it yourself.")
     view = FleetView(tx, context.person.within(action.team_id), context.settings, context.clock())
     return execute(view, action, f"{context.run_id}/{action.step_id}")
 
@@ -88,7 +88,7 @@ class ToolCalls:
             return ToolResult(summary="That leaves no host or guest for the rest of the question.")
         result = await registry.read(self.context, call.tool, call.arguments)
         triage = self.state.results.triage
-        # An investigation only reads, so an operator's own words start it; a program's or model's need an approval.
+        # An investigation only reads, so an operator's request starts it; a program's or model's needs an approval.
         if (
             self.state.calls
             or (triage and triage.provider != "rules")

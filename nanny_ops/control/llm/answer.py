@@ -16,7 +16,7 @@ from nanny_ops.protocol.diagnosis import (
     TraceRequest,
 )
 
-#: Takes the place of a rule's name in a cause that a model has found.
+#: Used as the rule's name in a cause that a model has found.
 MODEL_RULE = "model"
 MAX_COMMANDS, MAX_TRACES = 20, 3
 #: What models put around their JSON: their reasoning, and a Markdown fence.
@@ -151,5 +151,5 @@ def _to_diagnosis(answer: _Resolution) -> Diagnosis:
 
 
 def warnings_for(plan: str) -> list[str]:
-    """Return what never to do, for each risky measure that a plan mentions."""
+    """Return a warning for each risky measure that a plan mentions."""
     return [warning for pattern, warning in _WARNINGS.items() if re.search(pattern, plan, re.IGNORECASE)]

@@ -17,7 +17,7 @@ from nanny_ops.control.settings import ModelSettings
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited, ModelTimeout
 
 log = structlog.get_logger()
-#: Further attempts after a connection error, a 5xx, or a 429 that asks for at most ``LONGEST_WAIT`` seconds.
+#: Further attempts after a connection error, a 5xx, or a 429 that asks for at most ``MAX_WAIT`` seconds.
 RETRIES, MAX_WAIT = 2, 5
 #: Failed requests in a row after which a provider is skipped, and for how many seconds.
 BREAKER_FAILURES, BREAKER_SECONDS = 3, 60
@@ -40,7 +40,7 @@ class ModelChain:
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        """Take at least one provider, and the seconds that a request may take."""
+        """Initialize with at least one provider, and the request timeout in seconds."""
         self._circuits = [_Circuit(provider) for provider in providers]
         self._timeout, self._clock, self._sleep = timeout, clock, sleep
 

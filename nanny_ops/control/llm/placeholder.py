@@ -39,7 +39,7 @@ class Placeholders:
     """The replacements of one request; equal values get the same placeholder."""
 
     def __init__(self, names: Iterable[str]) -> None:
-        """Take the names to replace; they match in any case, but not inside a longer word."""
+        """Initialize with the names to replace; they match in any case, but not inside a longer word."""
         choices = "|".join(re.escape(name) for name in sorted(set(names) - {""}, key=len, reverse=True)) or "(?!)"
         self._names = re.compile(rf"(?i)__[A-Z]+_\d+__|(?<![^\W_])({choices})(?![^\W_])")
         self._by_value: dict[str, str] = {}
@@ -71,7 +71,7 @@ class Placeholders:
 
 
 def mask_text(text: str) -> str:
-    """Replace passwords and tokens by stars for good, as in the output of scripts."""
+    """Replace passwords and tokens by stars irreversibly, as in the output of scripts."""
     return masked(text.encode(errors="replace")).decode(errors="replace")
 
 

@@ -54,7 +54,7 @@ class Completion:
 
 
 class Provider(Protocol):
-    """A way to reach one model."""
+    """A client for one model."""
 
     @property
     def model(self) -> str:

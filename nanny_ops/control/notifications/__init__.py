@@ -1,1 +1,1 @@
-"""Notifications: ``rule`` selects fleet events, ``message`` words them, ``outbox`` queues, ``sender`` delivers."""
+"""Notifications: ``rule`` selects fleet events, ``message`` formats them, ``outbox`` queues, ``sender`` delivers."""

@@ -50,7 +50,7 @@ def collect(tx: Tx, target_id: str, now: datetime) -> None:
 
 
 def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
-    """Take the lease of a target and return what to send; None if nothing is due."""
+    """Acquire the lease of a target and return what to send; None if nothing is due."""
     target = store.get(tx, target_id)
     if target is None or not target.enabled or target.not_before > micros(now):
         return None

@@ -1,4 +1,4 @@
-"""Which fleet events a target is told about."""
+"""Rules that select the fleet events for a target."""
 
 import hashlib
 from collections.abc import Mapping
@@ -21,7 +21,7 @@ RECOVERIES = {
     "rollout.halted": "rollout.resumed",
     "maintenance.halted": "maintenance.resumed",
 }
-#: Endings of the kinds of other failures, and of events that need a person although nothing has failed.
+#: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
 FAILURES, WARNINGS = ("failed", ".missed", ".blocked"), (".overrun", ".approval_requested")
 
 

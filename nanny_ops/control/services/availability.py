@@ -1,7 +1,7 @@
 """Whether a host or guest may go down now: its services keep their other members, and its cluster keeps quorum.
 
-A target counts as down while it is patched or rebooted, since packages restart services. A node that reboots takes its
-guests down. Unknown counts as down.
+A target counts as down while it is patched or rebooted, since packages restart services. The guests of a rebooting node
+count as down. Unknown counts as down.
 """
 
 import re
@@ -36,7 +36,7 @@ DOWN = frozenset(
         Outcome.EXPIRED,
     }
 )
-#: HA states of guests that are meant to be off; they are no members of their groups.
+#: HA states of guests that are meant to be off; they do not count as members of their groups.
 HA_OFF = frozenset({"stopped", "disabled", "ignored"})
 #: The vote of a node with an agent counts only if it was reported within three reporting intervals.
 REPORTED_WITHIN = timedelta(seconds=90)
@@ -76,7 +76,7 @@ class Availability:
         placed: bool = True,
         maintenances: bool = True,
     ) -> None:
-        """Take the patterns of service tags.
+        """Initialize with the patterns of service tags.
 
         Without ``placed``, orders that have not begun do not count; without ``maintenances``, clusters in one do not.
         """

@@ -11,7 +11,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.chat import ChatSession, SessionMessage
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 
-#: A new stream repeats a turn this young, so that a client may send before it subscribes.
+#: A new stream replays a turn up to this age, so that a client may send before it subscribes.
 RECENT = timedelta(seconds=30)
 
 

@@ -47,7 +47,7 @@ class Definitions(Generic[T]):
         return self.get(tx, [found.team_id], found.id)
 
     def check_name(self, tx: Tx, team_id: str, name: str, description: str, old: T | None) -> None:
-        """Raise ValidationFailed for an invalid text, and Conflict if another than ``old`` has the name."""
+        """Raise ValidationFailed for an invalid text, and Conflict if one other than ``old`` has the name."""
         if not re.fullmatch(r"\w[^/]*(?<! )", name) or not name.isprintable():
             sentence = "name: begin with a letter or digit, and leave out '/', control characters and a final space."
             raise ValidationFailed(sentence, field="name")

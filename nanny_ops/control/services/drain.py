@@ -16,7 +16,7 @@ from nanny_ops.protocol.order import Order
 
 
 class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
-    """Reads a cluster, moves the guests of a node away, or brings them back."""
+    """Reads a cluster, moves the guests of a node away, or moves them back."""
 
     name = "drain"
     noun = "drain order"

@@ -59,7 +59,7 @@ def start_content(tx: Tx, person: Person, request: ContentRequest, now: datetime
     team_id, is_playbook = admit(tx, person, 0), request.content_type == "playbook_draft"
     check_storable(asdict(request))
     if not request.topic.strip():
-        raise ValidationFailed("topic: say what the document is about.", field="topic")
+        raise ValidationFailed("topic: give the subject of the document.", field="topic")
     if is_playbook:
         require_ansible()
     spec = {

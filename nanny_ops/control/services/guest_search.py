@@ -38,13 +38,13 @@ class Entry(NamedTuple):
 
     @property
     def updates(self) -> Updates:
-        """Return one word for its upkeep; empty for a template."""
+        """Return its patch status as one keyword; empty for a template."""
         return "" if self.guest.template else updates_of(self.upkeep)
 
 
 @dataclass(frozen=True)
 class GuestQuery:
-    """Which guests are wanted, in which order; each word of ``q`` must occur somewhere."""
+    """Filter and sort order for guests; each word of ``q`` must occur somewhere."""
 
     q: str = ""
     tag: str = ""
@@ -129,7 +129,7 @@ def _distribution(guest: GuestSummary) -> str:
 
 
 def find(entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
-    """Return the guests that match; unless another order is wanted, an exact name or VMID comes first."""
+    """Return the guests that match; unless another sort order is given, an exact name or VMID comes first."""
     found = [entry for entry in entries if _passes(entry, query)]
     if words := set(query.q.casefold().split()):
         found = [entry for entry in found if all(map(_text(entry).__contains__, words))]

@@ -1,6 +1,6 @@
 """Investigations as orders: how they are placed, shown and reported as failed. ``investigator`` answers their turns.
 
-An investigation that an agent creates itself is not sent back to it, or it would be worked on twice.
+An investigation that an agent creates itself is not sent back to it, or it would run twice.
 """
 
 from collections.abc import Sequence
@@ -76,7 +76,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         )
 
     def to_response(self, operation: Operation) -> Investigation:
-        """Return an investigation as people and agents see it."""
+        """Return an investigation as users and agents see it."""
         result = operation.result or {}
         return Investigation(
             id=operation.id,

@@ -15,7 +15,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 
-#: Events that may explain a problem, with what an answer calls them.
+#: Events that may explain a problem, with their descriptions.
 CHANGES = {
     "patch.ended": "patch",
     "reboot.ended": "reboot",

@@ -27,7 +27,7 @@ from nanny_ops.protocol.investigation import TokenUsage
 
 @dataclass(frozen=True)
 class Decision:
-    """The next step or the diagnosis, who has written it, and what it has cost."""
+    """The next step or the diagnosis, its provider, and its token usage."""
 
     content: DiagnosticStep | Diagnosis
     provider: str = RULES
@@ -36,7 +36,7 @@ class Decision:
 
 @dataclass(frozen=True)
 class ModelAdvisor:
-    """Asks the configured models how an investigation goes on."""
+    """Asks the configured models for the next step of an investigation."""
 
     models: ModelCache
     database: Database

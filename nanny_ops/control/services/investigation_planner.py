@@ -17,7 +17,7 @@ from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
 if TYPE_CHECKING:  # probes and rules are loaded by the first investigation
     from nanny_ops.diagnosis.rule import Rule
 
-#: Steps of which nothing was permitted, after which a model is not asked again.
+#: Number of fully refused steps after which a model is not asked again.
 MAX_REFUSED_STEPS = 3
 REFUSED = "The model kept requesting commands that are not permitted; none of these was run."
 
@@ -62,7 +62,7 @@ class Planner:
             return await self.conclude(transcript, error.message)
 
     async def conclude(self, transcript: Transcript, reason: str) -> Decision:
-        """Return what the rules make of the results so far, marked as partial for a reason."""
+        """Return the rules' diagnosis of the results so far, marked as partial with a reason."""
         from nanny_ops.diagnosis import engine
 
         return Decision(await asyncio.to_thread(lambda: engine.conclude(*self._inputs(transcript), partial=reason)))
@@ -75,7 +75,7 @@ class Planner:
         decision = await advisor.decide(transcript, {"verdict": verdict, "measures": measures}, last=bool(limit))
         if not isinstance(decision.content, Diagnosis):
             return await self.conclude(transcript, limit) if limit else decision
-        # A model adds to the findings of the rules; it cannot make them disappear.
+        # A model adds to the findings of the rules; it cannot remove them.
         if verdict.causes and not decision.content.causes:
             return replace(decision, content=replace(verdict, partial=limit or verdict.partial), provider=RULES)
         causes = [*decision.content.causes, *verdict.causes]

@@ -1,4 +1,4 @@
-"""What passes between an investigation and its agent: only permitted steps go out, only their results come in."""
+"""Filter the traffic between an investigation and its agent: only permitted steps, and only their results."""
 
 from collections.abc import Collection
 from dataclasses import replace

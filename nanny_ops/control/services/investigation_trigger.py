@@ -1,4 +1,4 @@
-"""Investigations that start by themselves: on a schedule, and after a patch whose probe has failed."""
+"""Investigations that start automatically: on a schedule, and after a patch whose probe has failed."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

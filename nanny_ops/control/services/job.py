@@ -22,7 +22,7 @@ from nanny_ops.protocol.operation import OPEN, AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderRequest, OrderResult
 
 T = TypeVar("T")
-#: Jobs with this target run side by side; those that share any other target run in the order of their creation.
+#: Jobs with this target run concurrently; those that share any other target run in the order of their creation.
 FLEET = "fleet"
 
 
@@ -102,7 +102,7 @@ def build(
 
 
 def claim(tx: Tx, seen: OpenJob, holder: str, now: datetime) -> Operation | None:
-    """Take the lease of a job; None if it has ended, or was claimed or renewed since it was ``seen``."""
+    """Acquire the lease of a job; None if it has ended, or was claimed or renewed since it was ``seen``."""
     order = store.lock(tx, seen.id)
     if order is None or order.status not in OPEN:
         return None

@@ -38,12 +38,12 @@ CLAIM_RETRY = 60
 DEFAULT_BOUNDS = Bounds()
 #: How long after its longest run an operation's end may still be reported before it counts as expired.
 REPORT_GRACE = timedelta(hours=1)
-#: Maximum lapsed leases per sweep; bounds the writer's time.
+#: Maximum expired leases per sweep; bounds the writer's time.
 SWEEP = 200
 #: Topic of the events for operators; agents cannot subscribe to it.
 TOPIC, LAPSED, RENEWED, REMARK = "leases", "lease_lapsed", "lease_renewed", "remark"
 OUTCOME_UNKNOWN = (
-    "The agent that began it fell silent, and another machine or a new start with its identity knows nothing of it; "
+    "The agent that started it went silent, and another machine or a new start with its identity knows nothing of it; "
     "it is not run again. A late result is still accepted."
 )
 
@@ -143,7 +143,7 @@ def sweep(tx: Tx, now: datetime) -> list[Operation]:
 
 
 def mark_expired(tx: Tx, now: datetime) -> list[Operation]:
-    """Mark a bounded number of lapsed leases, each once, so that users see them; return their operations."""
+    """Mark a bounded number of expired leases, each once, so that users see them; return their operations."""
     found = store.list_expired(tx, micros(now), SWEEP)
     for operation in found:
         operations.change(tx, operation, silent_at=operation.lease_until)

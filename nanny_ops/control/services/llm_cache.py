@@ -19,7 +19,7 @@ from nanny_ops.errors import ModelFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.llm_cache import CacheCounts, CacheStats, ModelConfig
 
-#: Seconds that a lease lasts, between its renewals, and between two looks at that of another control plane.
+#: Seconds that a lease lasts, between its renewals, and between two polls of the lease of another control plane.
 LEASE, RENEWAL, POLL = 6, 2, 0.2
 Validator = Callable[[str], object]
 

@@ -1,4 +1,4 @@
-"""IANA time zones, and the instant that a wall clock time stands for."""
+"""IANA time zones, and conversion of wall clock times to instants."""
 
 import difflib
 from datetime import UTC, datetime, timedelta

@@ -60,14 +60,14 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
     placeable = False
 
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
-        """Take the result of the current step and order the next one."""
+        """Handle the result of the current step and order the next one."""
         run = MaintenanceRun(tx, operation, now)
         next_at = maintenance_step.advance(run)
         run.save()
         return next_at
 
     def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
-        """Hold a change back while another order works on its guests or cluster, or a service is short of a member."""
+        """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
         if node is None or not node.drained or child.request.get("action") == "check":
@@ -79,7 +79,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         return maintenance_member.evaluate_gate(run, node).reason
 
     def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
-        """Abort, so that cancelling the order leaves no guest away from home. Raises Conflict."""
+        """Abort, so that cancelling the order migrates all guests back. Raises Conflict."""
         return _act(MaintenanceRun(tx, operation, now), "abort", "a cancellation")
 
     def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
@@ -264,7 +264,7 @@ def _skipped_first(tx: Tx, nodes: list[MaintenanceNode], schedule_id: str) -> li
 
 
 def _check(run: MaintenanceRun) -> None:
-    """Refuse now what a later step would refuse with the guests already moved."""
+    """Run the checks of later steps now, before any guest has moved."""
     if run.request.policy.expires_at:
         raise ValidationFailed("policy.expires_at: use 'until' for a maintenance.", field="policy.expires_at")
     if not all(pattern.isprintable() for pattern in run.request.service_tags):

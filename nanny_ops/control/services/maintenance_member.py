@@ -1,6 +1,6 @@
 """The gate ``members``: a maintenance takes no member of a service down while another one is down.
 
-Down are a container while it moves, the node itself, and during its reboot the guests that stay.
+These count as down: a container while it moves, the node itself, and during its reboot the guests that stay.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +25,7 @@ def evaluate_gate(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
 
 
 def busy_reason(run: MaintenanceRun, node: MaintenanceNode) -> str:
-    """Return which service another order is working on; that ends by itself. Raises NotFound."""
+    """Return which service another order is working on; this condition is temporary. Raises NotFound."""
     return next((item.reason for item in _obstacles(run, node) if item.kind == "busy"), "")
 
 

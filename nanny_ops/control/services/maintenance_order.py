@@ -1,4 +1,4 @@
-"""The order that carries out each step of a maintenance, and how long the steps are expected to take."""
+"""The order for each step of a maintenance, and how long the steps are expected to take."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -42,7 +42,7 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> Operati
 
 
 def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
-    """Return whether a reboot is still to come; where the script cannot tell, a drained node gets one."""
+    """Return whether a reboot is still to come; if the script reports unknown, a drained node gets one."""
     rule = run.request.reboot
     return not node.rebooted and (rule == "always" or (rule == "if-required" and node.reboot_required is not False))
 

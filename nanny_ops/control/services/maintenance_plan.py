@@ -6,9 +6,9 @@ from dataclasses import replace
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, Votes, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceOptions, Method
 
-#: The share of a node's memory that may be in use once it has taken guests.
+#: The share of a node's memory that may be in use after guests have moved to it.
 MEMORY_SHARE = 0.9
-#: Gates that the agent judges; one that it does not report is unknown.
+#: Gates that the agent evaluates; one that it does not report is unknown.
 REPORTED: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
 DOWNTIME_OPTION = "--allow-downtime"
 
@@ -67,14 +67,14 @@ def moved(placement: GuestPlacement) -> GuestPlacement:
 
 
 def empty_gate(placements: list[GuestPlacement], reading: ClusterReading) -> Gate:
-    """Return the gate that only guests run on the node that were planned to stay."""
+    """Return the gate that checks that only guests planned to stay run on the node."""
     staying = {placement.vmid for placement in placements if placement.method == "stay"}
     left = [guest.vmid for guest in running_here(reading) if guest.vmid not in staying]
     return gate("guests", [f"Guest {vmid} runs on the drained node; resume to move it." for vmid in left], "failed")
 
 
 def home_gate(placements: list[GuestPlacement], node: str) -> Gate:
-    """Return the gate that every guest that still exists is back."""
+    """Return the gate that checks that every existing guest is back."""
     away = [placement for placement in placements if placement.location not in ("", node)]
     return gate("guests", [f"Guest {placement.vmid} is on {placement.location}." for placement in away])
 
@@ -111,7 +111,7 @@ def _obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: boo
 
 
 def _shortfall(guest: DrainGuest, peer: DrainPeer) -> str:
-    """Return what a node lacks to take a guest."""
+    """Return what a node lacks to host a guest."""
     if guest.memory > _free_memory(peer):
         return "memory"
     if guest.kind == "qemu" and guest.cpus > peer.cpus:

@@ -31,7 +31,7 @@ class MaintenanceRun:
 
     @property
     def node(self) -> MaintenanceNode | None:
-        """Return the node whose turn it is; all nodes are planned before the first one is changed."""
+        """Return the current node; all nodes are planned before the first one is changed."""
         left = [node for node in self.progress.nodes if node.state in ("pending", "running")]
         return min(left, key=lambda node: node.step != "plan", default=None)
 
@@ -70,7 +70,7 @@ class MaintenanceRun:
         self.emit(event, self.node)
 
     def halt(self, node: MaintenanceNode, reason: str) -> None:
-        """Stop until a user resumes or aborts; a dry run notes the reason and goes on with the next node."""
+        """Stop until a user resumes or aborts; a dry run records the reason and continues with the next node."""
         if self.dry:
             self.finish_node(node, "failed", reason)
         else:
@@ -85,7 +85,7 @@ class MaintenanceRun:
         self.emit("node_done", node, node_state=state, reason=reason)
 
     def end(self, outcome: Outcome, reason: str) -> None:
-        """End the order; nodes that have not had their turn are skipped."""
+        """End the order; nodes that have not started are skipped."""
         for node in self.progress.nodes:
             if node.state in ("pending", "running"):
                 node.state = "failed" if node.drained else "skipped"

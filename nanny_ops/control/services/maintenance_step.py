@@ -1,9 +1,9 @@
-"""The state machine of a maintenance: take the result of one step and order the next, in one transaction.
+"""The state machine of a maintenance: handle the result of one step and order the next, in one transaction.
 
     plan (all nodes), then for each node:
     scan, check, evacuate, confirm, patch, [confirm, reboot], settle, restore, verify
 
-The steps plan, check, confirm, settle and verify read the cluster and judge the gates.
+The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates.
 """
 
 from dataclasses import replace
@@ -26,11 +26,11 @@ from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 
-#: Steps that may only begin within FRESH after their gates have passed, and the step that judges these gates.
+#: Steps that must start within MAX_READING_AGE after their gates have passed, and the step that evaluates these gates.
 GUARDS: dict[NodeStep, NodeStep] = {"evacuate": "check", "patch": "confirm", "reboot": "confirm"}
 MAX_READING_AGE = timedelta(minutes=2)
 RETURNING = ("settle", "restore", "verify")
-#: Time between two readings of a closed gate, at least and at most.
+#: Minimum and maximum time between two readings of a closed gate.
 MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 #: A child's end wakes its parent, unless the child has moved to another team.
 FALLBACK = timedelta(minutes=10)
@@ -51,7 +51,7 @@ REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 
 
 def advance(run: MaintenanceRun) -> datetime | None:
-    """Go on until something must be waited for; return when to be called again at the latest."""
+    """Advance until a step must wait; return the latest time for the next call."""
     _handle_window_end(run)
     next_at = None
     while next_at is None and run.progress.state in ("running", "aborting"):
@@ -69,11 +69,11 @@ def advance(run: MaintenanceRun) -> datetime | None:
 
 
 def rewind(run: MaintenanceRun) -> None:
-    """Prepare a paused or halted maintenance to go on: no old reading counts, and a failed step is repeated."""
+    """Prepare a paused or halted maintenance to continue: old readings are dropped, and a failed step is repeated."""
     node, child = run.node, run.child()
     if node is None or (child is not None and child.status in OPEN):
         return
-    # A late result may have made it good; a failure during a pause has not been reported yet.
+    # A late result may show success; a failure during a pause has not been reported yet.
     counts = child is not None and (child.outcome in GOOD or run.progress.state == "paused")
     if counts and node.step in ("patch", "reboot"):
         return
@@ -190,7 +190,7 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
     reading = msgspec.convert(body, ClusterReading)
     node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading), members.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
-    if closed and node.step == "plan":  # it takes other options, so there is nothing to resume
+    if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))
         run.end(Outcome.BLOCKED, f"Nothing was changed. {node.name}: {node.reason}")
     elif any(item.state == "failed" for item in closed):
@@ -223,7 +223,7 @@ def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
     """Return whether a gate keeps the current step from passing."""
     if node.step == "plan":
         return found.state == "failed" and not run.dry
-    # What has led to an abort must not keep the guests from coming home.
+    # The cause of an abort must not block the guests from migrating back.
     return found.state != "ok" and (not run.progress.aborted_by or found.name in ("services", "guests"))
 
 
@@ -252,7 +252,7 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
 
 
 def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
-    """Repeat the current step later, or halt if it has been waited for long enough."""
+    """Repeat the current step later, or halt if the maximum wait is over."""
     progress = run.progress
     progress.waiting_since, progress.child_id = progress.waiting_since or micros(run.now), ""
     waited = run.now - from_micros(progress.waiting_since)
@@ -269,13 +269,13 @@ def _describe(gates: list[Gate]) -> str:
 
 
 def _handle_window_end(run: MaintenanceRun) -> None:
-    """Report an overrun once; end a maintenance that rests with nothing changed, so that the next window can run."""
+    """Report an overrun once; end a stopped maintenance that has changed nothing, so that the next window can run."""
     node = run.node
     if run.until is None or run.now < run.until or node is None:
         return
     if node.drained and not run.progress.overrun:
         run.progress.overrun = True
-        run.emit("overrun", node, reason=f"The time is over, and {node.name} is still in maintenance.")
+        run.emit("overrun", node, reason=f"The time limit has passed, and {node.name} is still in maintenance.")
     elif not node.drained and run.progress.state in ("paused", "halted"):
         run.finish_node(node, "skipped", run.reason)
         _end(run)
@@ -286,7 +286,7 @@ def _end(run: MaintenanceRun) -> None:
     left = [node for node in nodes if node.state != "done"]
     count = f"{len(nodes) - len(left)} of {len(nodes)} nodes are {'ready' if run.dry else 'done'}."
     if run.progress.aborted_by:
-        run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are home. {count}")
+        run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are back. {count}")
     elif left:
         outcome = Outcome.PARTIAL if any(node.patched for node in nodes) else Outcome.BLOCKED
         run.end(outcome, count if run.dry else f"{count} {left[0].name}: {left[0].reason or NO_TIME}")

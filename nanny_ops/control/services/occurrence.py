@@ -49,7 +49,7 @@ class Occurrences:
     """Computes the occurrences of one window; they may overlap."""
 
     def __init__(self, window: WindowRequest, calendars: Sequence[Calendar] = ()) -> None:
-        """Take a window and the events of its calendars. Raises ValidationFailed."""
+        """Initialize with a window and the events of its calendars. Raises ValidationFailed."""
         self.window, self.zone = window, local_time.find_zone(window.time_zone)
         self._events = next((item.events for item in calendars if item.position == START), [])
         self.calendars = calendars

@@ -1,6 +1,6 @@
 """Orders that agents hold in their signed schedules.
 
-The control plane cannot know whether an agent that it does not hear has started such an order. So it places the order
+The control plane cannot know whether an unreachable agent has started such an order. So it places the order
 under the ID that the agent holds, and leaves its target out of the rollout.
 """
 

@@ -1,4 +1,4 @@
-"""Sign the schedule of an agent, and take its report of orders that it started by itself."""
+"""Sign the schedule of an agent, and record its report of orders that it started by itself."""
 
 import hashlib
 import uuid

@@ -62,7 +62,7 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
 
 
 def change(tx: Tx, operation: Operation, **values: Any) -> Operation:
-    """Change fields of an order that keeps its status; a new reason, or an agent that falls silent, is an event."""
+    """Change fields of an order that keeps its status; a new reason, or an agent that goes silent, is an event."""
     store.change(tx, operation.id, **values)
     changed = replace(operation, **values)
     if _shown(changed) != _shown(operation):

@@ -100,9 +100,7 @@ class OrderKind(Generic[Request, Result, Response]):
         del person
         generic = cast("OrderRequest", request)
         if self.name not in agent.features:
-            raise Conflict(
-                f"The agent on {agent.hostname} does not carry out orders of the kind {self.name}; update it."
-            )
+            raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
         target = order_target.find(tx, agent, generic.vmid)
         script = scripts.named(tx, generic.script_id, [agent.team_id])
         policy.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])

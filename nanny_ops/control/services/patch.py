@@ -226,7 +226,7 @@ def check_arguments(request: PatchTerms) -> None:
     if both := sorted(set(request.exclude) & set(request.only)):
         raise ValidationFailed(f"only: '{both[0]}' is excluded at the same time.", field="only")
     if "\0" in request.script_args:
-        raise ValidationFailed("script_args: there is a NUL character in it.", field="script_args")
+        raise ValidationFailed("script_args: must not contain a NUL character.", field="script_args")
     try:
         shlex.split(request.script_args)
     except ValueError as error:

@@ -58,7 +58,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         idempotency.require_same(earlier.request_digest)
         return Plan(earlier, repeated=True)
     if not request.all and selection.is_empty(request.select):
-        raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
+        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
     patch.check_arguments(request.order)
     options.check(tx, request.order, "lxc:0", team_id)
     order.parse_expiry(request.order.expires_at, now, order.MAX_EXPIRY)

@@ -27,7 +27,7 @@ from nanny_ops.protocol.patch_order import (
 from nanny_ops.protocol.probe import Probe
 
 ONE_ARGUMENT = (
-    "this agent hands a script a single argument; an order for it may have one of exclude, only, security_only, "
+    "this agent passes a script a single argument; an order for it may have one of exclude, only, security_only, "
     "the script's other options and a single argument in script_args"
 )
 T = TypeVar("T", bound=PatchOptions)
@@ -51,7 +51,7 @@ def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
         if hook.script_url:
             raise ValidationFailed(f"hooks.{place}: name the script by script_id only.", field="hooks")
         if any("\0" in word for word in hook.args):
-            raise ValidationFailed(f"hooks.{place}: there is a NUL character in its args.", field="hooks")
+            raise ValidationFailed(f"hooks.{place}: args must not contain a NUL character.", field="hooks")
         scripts.named(tx, hook.script_id, [team_id])
     for place, probe in enumerate(options.probes):
         _check_probe(f"probes.{place}", probe)
@@ -170,13 +170,15 @@ def _check_probe(field: str, probe: Probe) -> None:
     if probe.kind == "unit" and not UNIT.fullmatch(probe.unit):
         raise ValidationFailed(f"{field}: {probe.unit!r} is not the name of a unit.", field="probes")
     if probe.url and not _is_address(probe.url):
-        raise ValidationFailed(f"{field}: url begins with http:// or https:// and holds no password.", field="probes")
+        raise ValidationFailed(
+            f"{field}: url must begin with http:// or https:// and contain no password.", field="probes"
+        )
     for host in (probe.host, urlsplit(probe.url).hostname or ""):
         if is_example(host):
             raise ValidationFailed(f"{field}: {host} {WHY}.", field="probes")
     words = (probe.unit, probe.host, probe.url, probe.path, probe.body, *probe.argv)
     if any("\0" in word for word in words):
-        raise ValidationFailed(f"{field}: there is a NUL character in it.", field="probes")
+        raise ValidationFailed(f"{field}: must not contain a NUL character.", field="probes")
 
 
 def _is_address(url: str) -> bool:

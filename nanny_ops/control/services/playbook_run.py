@@ -285,7 +285,7 @@ def _draft(tx: Tx, team_id: str, request: PlaybookRunRequest, entry: Entry, dige
         if not request.no_check_first:
             checked_by = _find_check(store.successful(tx, team_id, playbook.name, micros(since)), fingerprint)
         elif not (reason := request.reason.strip()) or "\0" in reason:
-            raise ValidationFailed("reason: say why it is run without a check.", field="reason")
+            raise ValidationFailed("reason: required for a run without a check.", field="reason")
     return Spec(
         playbook=playbook.name,
         origin=playbook.origin,

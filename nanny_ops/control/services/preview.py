@@ -50,7 +50,7 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
     }
     for name, value in default.items():
         if getattr(request, name) != value:
-            raise ValidationFailed(f"{name}: comes with the dry run of as_shown; leave it out.", field=name)
+            raise ValidationFailed(f"{name}: is inherited from the dry run of as_shown; omit it.", field=name)
     if request.mode != "apply":
         raise ValidationFailed("as_shown: is for mode apply.", field="as_shown")
     dry = order.get(tx, person, request.as_shown, "patch")

@@ -39,7 +39,7 @@ from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, Reboo
 TOLERANCE = 3_000_000
 #: How long after its deadline a reboot may still be proved.
 LATE_BOOT_GRACE = timedelta(hours=1)
-UNSUPPORTED = "The agent on {} (version {}) does not carry out reboots; update it."
+UNSUPPORTED = "The agent on {} (version {}) does not support reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
 
 

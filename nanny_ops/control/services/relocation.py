@@ -50,7 +50,7 @@ def _follow(tx: Tx, operation: Operation, node: str, agent_id: str, now: datetim
 
 def _lost(tx: Tx, operation: Operation, node: str, now: datetime) -> Operation:
     where = f"has moved to {node}, where no agent runs" if node else "is gone"
-    reason = f"The guest {where}; the order was not begun."
+    reason = f"The guest {where}; the order was not started."
     return operations.move(
         tx, operation, Status.FAILED, now, outcome=Outcome.TARGET_LOST.value, reason=reason, asked_at=None
     )

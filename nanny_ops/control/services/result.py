@@ -163,7 +163,7 @@ def ingest(
     if held is not None or (to not in MOVES[Status(operation.status)] and to != operation.status):
         log.warning("second result", operation=operation.id, held=operation.outcome, refused=outcome)
         _release_target(tx, operation, metadata, now)
-        return Ingested(operation, f"The operation has ended as {operation.status}; its first result stands.", False)
+        return Ingested(operation, f"The operation has ended as {operation.status}; its first result is kept.", False)
     _emit_rest(tx, operation, metadata.report, outputs, now)
     ended = _end(tx, operation, to, metadata, receipt, now, outcome=outcome.value, reason=reason, silent_at=None)
     _release_target(tx, ended, metadata, now)
@@ -200,7 +200,7 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
         return Status.COMPLETED, stated or default, reason
     outcome = Outcome.SCRIPT_FAILED if stated is None or stated in GOOD else stated
     if outcome is Outcome.SCRIPT_FAILED and not reason:
-        code = "another code than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"
+        code = "a code other than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"
         reason = f"The script ended with {code}; its stderr may show why."
     to = STATUS_BY_OUTCOME.get(outcome, Status.FAILED)
     possible = to in MOVES[Status(operation.status)] or to == operation.status

@@ -38,7 +38,7 @@ class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
     placeable = False
 
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
-        """Take one step."""
+        """Advance by one step."""
         return rollout_step.advance(Run.load(tx, operation, now))
 
     def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
@@ -108,7 +108,7 @@ def prepare(
 
 
 def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = None) -> Operation:
-    """Store a planned rollout, or return the one that the same key has made. Raises Conflict."""
+    """Store a planned rollout, or return the one that the same key has created. Raises Conflict."""
     order = prepared.order
     if key is not None:
         if earlier := orders.find_repeated(tx, KIND.name, key, now):
@@ -135,7 +135,7 @@ def abort(run: Run, reason: str) -> Operation:
 
 
 def wake(tx: Tx, schedule_id: str, now: datetime) -> None:
-    """Have a schedule's unfinished rollout look at its window again."""
+    """Make a schedule's unfinished rollout check its window again."""
     if progress := store.open_of_schedule(tx, schedule_id):
         wakeup.add_by_id(tx, progress.operation_id, progress.team_id, micros(now))
 

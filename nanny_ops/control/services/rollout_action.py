@@ -1,4 +1,4 @@
-"""What people do to a rollout: approve, pause, halt, resume, retry, skip a ring, abort."""
+"""User actions on a rollout: approve, pause, halt, resume, retry, skip a ring, abort."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -25,7 +25,7 @@ DONE = {
 def act(
     tx: Tx, person: Person, rollout_id: str, action: RolloutAction, now: datetime, ring: int | None = None
 ) -> Rollout:
-    """Carry out an action, if given only while ``ring`` is the current one. Raises NotFound, Forbidden, Conflict.
+    """Apply an action; with ``ring``, only while that is the current one. Raises NotFound, Forbidden, Conflict.
 
     A retry of a completed rollout returns a new one.
     """
@@ -38,7 +38,7 @@ def act(
         message = f"The rollout is {shown.state.replace('_', ' ')}, and {action} does not apply; you can {allowed}."
         raise Conflict(message, state=shown.state)
     if ring not in {None, shown.ring}:
-        raise Conflict(f"The rollout is at ring {run.ring['name']} now; look at it again.", state=shown.state)
+        raise Conflict(f"The rollout is at ring {run.ring['name']} now; review it again.", state=shown.state)
     if action == "abort":
         rollout.abort(run, f"Aborted by {person.email}.")
         return rollout_view.get(tx, person, rollout_id)
@@ -85,7 +85,7 @@ def approve(tx: Tx, person: Person, rollout_id: str, plan_hash: str, now: dateti
 
 
 def _lock(tx: Tx, person: Person, rollout_id: str, now: datetime) -> Run:
-    """Take the locks of a step, in its order."""
+    """Acquire the locks of a step, in the same order."""
     team_id = orders.get(replace(tx, only_reads=True), person, rollout_id, "rollout").team_id
     person.require(team_id, "operator", "patch")
     parent_order.lock(tx, team_id)

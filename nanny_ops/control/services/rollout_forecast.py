@@ -20,7 +20,7 @@ from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
 from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
 
-#: Packages that usually ask for a reboot; a container has no kernel of its own.
+#: Packages that usually require a reboot; a container has no kernel of its own.
 KERNELS = ("linux-image-*", "proxmox-kernel-*", "pve-kernel-*", "kernel", "kernel-core", "kernel-default", "linux")
 CORE = ("libc6", "glibc", "musl", "systemd", "dbus")
 #: Types of storages on which only qcow2 volumes have snapshots.
@@ -34,7 +34,7 @@ class Forecast:
     """Plans the targets of one rollout; it reads a cluster at a time, so ask for targets in the order of scopes."""
 
     def __init__(self, tx: Tx, team_id: str, terms: RolloutTerms, now: datetime) -> None:
-        """Read what concerns the whole team."""
+        """Read the team-wide data."""
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._upkeep = upkeep.of_teams(tx, [team_id])
@@ -88,7 +88,7 @@ class Forecast:
     def _enter(self, scope: str) -> None:
         if scope != self._scope:
             self._scope, self._bodies, self._seen = scope, {}, None
-            only = self._terms.policy.only  # a name also matches with an architecture behind it
+            only = self._terms.policy.only  # a name also matches with an architecture suffix
             self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
             self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
 
@@ -174,7 +174,7 @@ class Forecast:
 def estimate_end(
     rings: Sequence[RingProgress], entries: Sequence[Entry], windows: Iterator[Span], now: datetime, *, serial: bool
 ) -> datetime | None:
-    """Play the unfinished targets through the windows; None if they do not fit.
+    """Simulate the unfinished targets in the windows; None if they do not fit.
 
     With ``serial`` the members of a service, and the nodes of a cluster, go one after the other.
     """

@@ -60,7 +60,7 @@ def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) ->
         return child
     excluded = set(options.excluded(child.request))
     names = [package["name"] for package in packages if package["old_version"] and package["name"] not in excluded]
-    if not names:  # an empty list would mean all; a dry run still tells whether a reboot is required
+    if not names:  # an empty list would mean all; a dry run still reports whether a reboot is required
         return replace(child, request=child.request | {"mode": "dry-run", "protect": "none"})
     if (
         len(names) > preview.MAX_PACKAGES

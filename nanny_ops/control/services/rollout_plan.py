@@ -57,7 +57,7 @@ class Plan:
 
 
 def is_hash(given: str, digest: str) -> bool:
-    """Return whether a text is a hash or a long enough beginning of it."""
+    """Return whether a text is a hash or a long enough prefix of it."""
     return len(given) >= SHORT_HASH and digest.startswith(given.lower())
 
 
@@ -70,7 +70,7 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
     if not storable:
         raise ValidationFailed("A text has a NUL character or is not valid Unicode; remove it.")
     if not terms.all and selection.is_empty(terms.select):
-        raise ValidationFailed("select: say which targets are wanted, or all: true.", field="select")
+        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
     if terms.policy.expires_at:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
@@ -97,7 +97,7 @@ def make(
     if not targets:
         reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
         raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
-    # A canary that is up to date drops out of a selection by updates, and that is no mistake.
+    # A canary that is up to date drops out of a selection by updates, and that is not an error.
     rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
     ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
     forecast = Forecast(tx, team_id, request, now)
@@ -108,7 +108,7 @@ def make(
 
 
 def save(tx: Tx, progress: Progress, plan: Plan) -> None:
-    """Make a plan that of a rollout."""
+    """Store a plan for a rollout."""
     progress.rings, progress.plan_hash = plan.rings, plan.digest()
     entries = [(row, msgspec.to_builtins(planned)) for row, planned in plan.entries]
     store.put_plan(tx, progress.operation_id, entries, msgspec.to_builtins(plan.skipped))
@@ -134,7 +134,7 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
 
 
 def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
-    """Return a plan as people see it."""
+    """Return a plan as the API shows it."""
     serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
     continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
     end = estimate_end(

@@ -17,7 +17,7 @@ ACCEPTABLE = sorted(outcome.value for outcome in set(Outcome) - DOWN)
 
 
 def check(rings: Sequence[Ring]) -> None:
-    """Raise ValidationFailed for rings that cannot be meant."""
+    """Raise ValidationFailed for invalid rings."""
     reached = 0
     for number, ring in enumerate(rings):
         field = f"rings.{number}"

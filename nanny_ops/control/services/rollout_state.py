@@ -87,7 +87,7 @@ class Run:
         self.emit("ended", outcome=outcome.value)
 
     def request_approval(self, reason: str) -> None:
-        """Drop all approvals and ask for new ones."""
+        """Drop all approvals and request new ones."""
         expires_at = micros(self.now + timedelta(hours=self.request.approval_hours))
         self.progress.approvals, self.progress.approval_expires_at = [], expires_at
         self.enter("awaiting_approval", reason)

@@ -1,4 +1,4 @@
-"""One step of a rollout: take results, judge the ring, start what may start.
+"""One step of a rollout: collect results, evaluate the ring, start eligible targets.
 
 A step reads everything from the store and takes the time as an argument, so it can be repeated at any moment.
 """
@@ -25,7 +25,7 @@ NO_WINDOW = "No further window is planned; change the window or the schedule, or
 
 
 def advance(run: Run) -> datetime | None:
-    """Take a step; return when the next one is due, unless an order ends before."""
+    """Advance by one step; return when the next one is due, unless an order ends before."""
     progress = run.progress
     _report_overrun(run, rollout_target.collect(run))
     next_at: datetime | None = run.now
@@ -45,7 +45,7 @@ def admit(run: Run, child: Operation) -> str:
     if current is None or run.now + timedelta(seconds=child.request["estimate_seconds"]) > current.end:
         return "It is not expected to end inside the window."
     if store.has_unseen_failure(run.tx, run.progress):
-        return "Its rollout has not judged a failure yet."
+        return "Its rollout has not evaluated a failure yet."
     if child.request.get("mode") == "dry-run" or (agent := agents.find(run.tx, child.agent_id)) is None:
         return ""
     fleet = Availability(run.tx, child.team_id, run.request.service_tags, run.now, placed=False)
@@ -57,7 +57,7 @@ def admit(run: Run, child: Operation) -> str:
 
 
 def _advance_ring(run: Run) -> datetime | None:
-    """Work on the current ring; return the present if there is more to do at once."""
+    """Work on the current ring; return the current time if there is more to do at once."""
     progress, ring = run.progress, run.ring
     if ring["skipped"]:
         _withdraw(run)
@@ -88,7 +88,7 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
         return run.now
     run.progress.window_end = micros(current.end)
     blocked = ""
-    # What has been patched goes first, so that no reboot waits for the rest of the ring.
+    # Patched targets go first, so that no reboot waits for the rest of the ring.
     for target in sorted(ready, key=lambda target: target.step == "patch"):
         if running >= run.ring["concurrency"]:
             break
@@ -109,7 +109,7 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
 
 
 def _begin(run: Run) -> None:
-    """Tell that the rollout starts or continues, and that its ring starts."""
+    """Emit the events for the start or continuation of the rollout, and the start of its ring."""
     if run.order.status == Status.PENDING:
         run.progress.state = "running"
         run.order = operations.move(run.tx, run.order, Status.RUNNING, run.now, started_at=micros(run.now), reason="")
@@ -123,7 +123,7 @@ def _begin(run: Run) -> None:
 
 
 def _miss_if_too_long(run: Run, target: Target, current: Span, following: Span | None) -> None:
-    """Give up a target that fits neither this window nor the next as a whole; it would hold up its ring for ever."""
+    """Mark a target as missed if it fits neither this window nor the next; it would block its ring."""
     needs = rollout_target.needs(target)
     if following is not None and all(needs >= span.end - span.start for span in (current, following)):
         reason = f"It is expected to take {needs}, which does not fit the window; make the window longer."
@@ -144,7 +144,9 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
             run.emit("blocked")
     elif not busy:
         run.progress.until = None
-        run.enter("paused", "No further target is expected to end in time; resume to go on without a limit.", "paused")
+        run.enter(
+            "paused", "No further target is expected to end in time; resume to continue without a limit.", "paused"
+        )
     return run.now + RECHECK_WINDOW
 
 
@@ -179,7 +181,7 @@ def _bake(run: Run) -> datetime:
 
 
 def _hold(run: Run) -> datetime | None:
-    """Take a step of a rollout that starts nothing; what runs is left to finish."""
+    """Advance a rollout that starts no new orders; running orders finish."""
     progress = run.progress
     store.change_pending(run.tx, run.order.id, progress.ring, reason="", waiting_since=None)
     if _withdraw(run):
@@ -195,7 +197,7 @@ def _hold(run: Run) -> datetime | None:
 
 
 def _withdraw(run: Run) -> bool:
-    """Take back the orders that have not begun; return whether any runs."""
+    """Withdraw the orders that have not started; return whether any is running."""
     running = store.in_state(run.tx, run.progress, "running")
     for target in running:
         rollout_target.withdraw(run, target, target.orders[target.step])
@@ -203,7 +205,7 @@ def _withdraw(run: Run) -> bool:
 
 
 def _report_overrun(run: Run, still_open: Sequence[tuple[Target, Operation]]) -> None:
-    """Tell, once for each window, what still runs at its end."""
+    """Report, once per window, the orders that still run at its end."""
     if run.progress.window_end is not None and run.progress.window_end <= micros(run.now):
         run.progress.window_end = None
         names = [target.name for target, child in still_open if child.status == Status.RUNNING]

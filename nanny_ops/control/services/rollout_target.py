@@ -1,4 +1,4 @@
-"""The way of a rollout's target: patch, reboot if the rule says so, and after a reboot or the bake time a probe."""
+"""The steps of a rollout's target: patch, reboot by the rule, and a probe after a reboot or the bake time."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -19,7 +19,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFa
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 
-#: The reason of an order that its rollout has taken back before it began.
+#: The reason of an order that its rollout has withdrawn before it started.
 WITHDRAWN = "Withdrawn by its rollout before it began."
 #: Services need time to start: a probe that fails this soon after a reboot is repeated afterwards.
 STARTUP = timedelta(minutes=2)
@@ -44,7 +44,7 @@ def needs(target: Target) -> timedelta:
 
 
 def collect(run: Run) -> list[tuple[Target, Operation]]:
-    """Take the results of the orders that have ended; return the targets whose orders are open."""
+    """Collect the results of ended orders; return the targets whose orders are open."""
     apply_late_results(run)
     running = store.in_state(run.tx, run.progress, "running")
     children = orders.get_many(run.tx, [target.orders[target.step] for target in running])
@@ -70,7 +70,7 @@ def apply_late_results(run: Run) -> None:
 
 
 def withdraw(run: Run, target: Target, order_id: str) -> None:
-    """Take back a target's order unless it has begun."""
+    """Withdraw a target's order unless it has started."""
     child = orders.get(run.tx, order_id, None, [target.team_id])  # locked: its agent may be asking to begin
     if child is not None and child.status in {Status.PENDING, Status.DELIVERED}:
         operations.cancel(run.tx, child, WITHDRAWN, run.now)
@@ -99,7 +99,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
 
 
 def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> None:
-    """Place the order for a target's next step, which may begin until ``latest``, or note why not."""
+    """Place the order for a target's next step, which may begin until ``latest``, or record why not."""
     machine = fleet.find(target.place)
     if machine is None:
         update(run, target, state="skipped", reason=GONE)
@@ -158,12 +158,12 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
 
 
 def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
-    """Return what becomes of a target whose order has ended."""
+    """Return the new state of a target whose order has ended."""
     if child.started_at is None and child.status == Status.CANCELLED:
         return {"state": "skipped", "outcome": child.outcome, "reason": child.reason}
     if child.started_at is None and child.status == Status.EXPIRED:
         cut_short = child.expires_at - child.created_at < run.request.wait_seconds * 1_000_000
-        if cut_short or child.asked_at is not None:  # by the window, or its agent was told to wait
+        if cut_short or child.asked_at is not None:  # by the window, or its agent had to wait
             return {"state": "pending"}
         return not_started(target, Outcome.EXPIRED, child.reason)
     if target.step == "probe":
@@ -184,12 +184,12 @@ def _after_patch(run: Run, child: Operation) -> dict[str, Any]:
     if required and report.get("found") != "stopped":
         return {"state": "pending", "step": "reboot", "reason": ""}
     if required is None:
-        return {"state": "succeeded", "reason": "Not rebooted: the target does not tell whether that is required."}
+        return {"state": "succeeded", "reason": "Not rebooted: the target does not report whether that is required."}
     return {"state": "succeeded"}
 
 
 def _after_probe(run: Run, target: Target, child: Operation) -> dict[str, Any]:
-    """Judge the probes of a dry run; one that failed before the patch is not blamed on it."""
+    """Evaluate the probes of a dry run; those that failed before the patch are ignored."""
     results = (patches.report_of(run.tx, child.id) or {}).get("probes", [])
     earlier = (patches.report_of(run.tx, target.orders["patch"]) or {}).get("probes", [])
     excused = {probe["name"] for probe in earlier if probe["stage"] == "before" and not probe["healthy"]}

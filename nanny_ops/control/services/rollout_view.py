@@ -1,4 +1,4 @@
-"""Rollouts as people see them."""
+"""Rollouts as the API shows them."""
 
 from collections import Counter
 from dataclasses import replace
@@ -54,7 +54,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tup
 def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
     """Return the plan of a rollout. Raises NotFound.
 
-    One that awaits approval is made again, as the approval will do, but not stored: reading drops no approval.
+    One that awaits approval is recomputed, as on approval, but not stored: reading drops no approval.
     """
     run = Run.load(tx, orders.get(tx, person, rollout_id, "rollout"), now)
     if run.progress.state == "awaiting_approval":

@@ -29,9 +29,9 @@ from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_list import plain
 
-#: More events than a run has.
+#: Upper bound on the events of a run.
 MAX_EVENTS = 10_000
-#: An answer is streamed paragraph by paragraph, in at most so many pieces.
+#: An answer is streamed paragraph by paragraph, in at most this many chunks.
 FRAGMENTS, _PARAGRAPH = 16, re.compile(r"(?<=\n\n)(?=[^\n])")
 Events = list[tuple[str, dict[str, Any]]]
 
@@ -44,7 +44,7 @@ class RunKind(JobKind):
     hidden = frozenset({"rights"})
 
     def authorize(self, person: Person, team_id: str) -> None:
-        """Allow whoever may ask; :meth:`stop` checks the owner."""
+        """Allow every user who may ask; :meth:`stop` checks the owner."""
         person.require(team_id, "viewer", "read")
 
     def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:

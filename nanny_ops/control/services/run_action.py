@@ -52,7 +52,7 @@ def pending(run: Run, now: datetime) -> list[PendingAction]:
 
 
 def phase(run: Run, now: datetime) -> RunPhase:
-    """Return a run's status. Its order ends with the answer, so that an open decision does not hold up the thread."""
+    """Return a run's status. Its order ends with the answer, so that an open decision does not block the thread."""
     if run.status != Status.COMPLETED:
         return _PHASES[run.status]
     if not _undecided(run):
@@ -102,7 +102,7 @@ def _choose(run: Run, decision: Decision, now: datetime) -> dict[str, Action]:
     if status == "expired":
         raise Conflict("This plan is older than an hour; ask again for a current one.", status=status)
     if status != "requires_action":
-        raise Conflict(f"The run is {status} and has no action that waits for a decision.", status=status)
+        raise Conflict(f"The run is {status} and has no pending action.", status=status)
     if not wanted or wanted - waiting.keys() or decision.plan_hash not in {"", plan_hash(run)}:
         raise Conflict("The decision does not match the run's plan; use the ids of its pending_actions.", status=status)
     return {key: convert(action, Action) for key, action in waiting.items() if key in wanted}

@@ -37,8 +37,8 @@ def draft(
 ) -> tuple[Schedule, int]:
     """Return a new schedule, or with ``key`` a changed one, not yet stored, and the revision of its team.
 
-    The search for conflicts is slow, so it is done beside the writer first, and again only if the revision is no longer
-    the ``checked`` one. Raises Forbidden, NotFound, Conflict, ValidationFailed.
+    The search for conflicts is slow, so it is done outside the writer first, and again only if the revision is no
+    longer the ``checked`` one. Raises Forbidden, NotFound, Conflict, ValidationFailed.
     """
     old = SCHEDULES.get_to_change(tx, person, key, request.team_id) if key else None
     team_id = old.team_id if old else person.team_for("operator", "patch", request.team_id)
@@ -96,7 +96,7 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
 
 
 def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedule:
-    """Let nothing begin until a time, or until it is resumed. Raises Forbidden, NotFound, ValidationFailed."""
+    """Pause a schedule until a given time, or until it is resumed. Raises Forbidden, NotFound, ValidationFailed."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
     end = micros(local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until")) if until else None
     if end is not None and end <= micros(now):
@@ -110,7 +110,7 @@ def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedu
 
 
 def resume(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
-    """End a pause and take back a skip; idempotent. Raises Forbidden, NotFound."""
+    """End a pause and undo a skip; idempotent. Raises Forbidden, NotFound."""
     schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
     if schedule.paused_until is None and schedule.skip_at is None:
         return schedule
@@ -119,7 +119,7 @@ def resume(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
 
 
 def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
-    """Leave out the next occurrence; idempotent until that has started. Raises Forbidden, NotFound, Conflict."""
+    """Skip the next occurrence; idempotent until that has started. Raises Forbidden, NotFound, Conflict."""
     schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
     if schedule.skip_at is not None:
         return schedule

@@ -1,4 +1,4 @@
-"""Past runs and coming occurrences of schedules: a month, and an iCalendar feed."""
+"""Past runs and upcoming occurrences of schedules: a month, and an iCalendar feed."""
 
 import re
 from collections.abc import Iterator, Sequence

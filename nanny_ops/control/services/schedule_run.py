@@ -15,7 +15,7 @@ from nanny_ops.control.store.schedule_run import Run
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
 
 SCHEDULES = definition.Definitions("schedule", store.find, reserved=("calendar", "calendar.ics"))
-#: Occurrences that are recorded after an outage, at most.
+#: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
 MISSED = "No control plane ran while the window was open, or the clock jumped over it."
 
@@ -36,13 +36,13 @@ def advance_by_id(tx: Tx, key: str, now: datetime) -> Schedule | None:
 
 
 def postpone(tx: Tx, key: str, now: datetime) -> None:
-    """Try a schedule whose step has failed again in a minute, so that it does not hold up others."""
+    """Retry a schedule whose step has failed in a minute, so that it does not block others."""
     if (schedule := store.get(tx, key)) is not None:
         store.change(tx, schedule, due_at=micros(now + timedelta(minutes=1)), checked_at=micros(now))
 
 
 def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
-    """Bring a schedule whose team is locked up to now; idempotent."""
+    """Advance a schedule to the current time, with its team locked; idempotent."""
     occurrences, at = occurrence.load(tx, schedule.window_id), micros(now)
     current = occurrences.current(now)
     if schedule.checked_at > at + store.SKEW:
@@ -77,7 +77,7 @@ def new_run(schedule: Schedule, span: Span, state: str, reason: str = "") -> Run
 
 
 def open_run(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Schedule:
-    """Open a run in the place of one that is still open, and start or continue the schedule's work."""
+    """Open a run, replacing one that is still open, and start or continue the schedule's work."""
     if (earlier := runs.get_open(tx, schedule.id)) is not None:
         close_run(tx, schedule, earlier, now, "The next run took over.")
     runs.add(tx, run := replace(run, is_open=True))
@@ -87,7 +87,7 @@ def open_run(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Schedule:
 
 
 def close_run(tx: Tx, schedule: Schedule, run: Run, now: datetime, reason: str = "") -> None:
-    """Close a run; what has begun is left to finish."""
+    """Close a run; running orders finish."""
     state, end = "closed" if run.state == "open" else run.state, max(run.start_at, min(run.end_at, micros(now)))
     run = runs.change(tx, run, is_open=False, state=state, end_at=end, reason=f"{run.reason} {reason}".strip())
     if running := offline_order.stop(tx, run, "The window has closed.", now):
@@ -137,7 +137,7 @@ def _record_missed(
 
 
 def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -> Schedule:
-    """Store the next times of a schedule, and tell its work what is open."""
+    """Store the next times of a schedule, and pass the open run to its work."""
     at, run = micros(now), runs.get_open(tx, schedule.id)
     skips, schedule = (schedule.skip_at or 0) > at, replace(schedule, skip_at=None)
     if skips:  # it means the next occurrence, wherever an edit has moved that

@@ -61,7 +61,7 @@ def is_paused(schedule: Schedule, instant: datetime) -> bool:
 
 
 def skip_reason(schedule: Schedule, start: datetime) -> str:
-    """Return why a schedule leaves out the occurrence with this start, else an empty text."""
+    """Return why a schedule skips the occurrence with this start, else an empty text."""
     if is_paused(schedule, start):
         return "The schedule is paused."
     return "Skipped on request." if micros(start) == schedule.skip_at else ""

@@ -32,5 +32,5 @@ def choose(tx: Tx, schedule: Schedule) -> selection.SelectionResult:
 
 
 def operator(schedule: Schedule) -> Person:
-    """Return in whose name a schedule orders; it belongs to its team, and goes on when that user leaves."""
+    """Return the principal of a schedule's orders; it belongs to its team, and continues if that user leaves."""
     return Person(schedule.updated_by, "", "", is_admin=False, roles={schedule.team_id: "operator"})

@@ -29,7 +29,7 @@ STOPPED = frozenset({"halted", "paused", "aborting"})
 
 
 class Started(NamedTuple):
-    """What an opening window has led to."""
+    """The result of opening a window."""
 
     state: RunState
     order_id: str = ""
@@ -37,7 +37,7 @@ class Started(NamedTuple):
 
 
 def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
-    """Raise ValidationFailed for invalid terms, and for those that the kind of work could not keep."""
+    """Raise ValidationFailed for invalid terms, and for those that the kind of work does not support."""
     rollout_plan.check(tx, team_id, request)
     staged = {"rings": request.rings, "approvers": request.approvers}
     if request.offline:
@@ -75,7 +75,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
 
 
 def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | None:
-    """Request approval for the next run while people are awake; return when to do so, if later."""
+    """Request approval for the next run ahead of time; return when to do so, if later."""
     if not schedule.request["approvers"] or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
         return None
     ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
@@ -89,7 +89,7 @@ def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | N
 
 
 def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
-    """Tell unfinished work that ``run`` is open, or that nothing is."""
+    """Notify unfinished work that ``run`` is open, or that no run is."""
     order = _unfinished(tx, schedule)
     if order is not None and order.kind == "maintenance":
         maintenance.set_deadline(tx, order.id, from_micros(run.end_at) if run else now, now)
@@ -111,7 +111,7 @@ def abort(tx: Tx, schedule: Schedule, now: datetime) -> None:
 
 
 def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
-    """Return whether the work of an open run is under way."""
+    """Return whether the work of an open run is in progress."""
     order = _unfinished(tx, schedule)
     if order is not None and _state(tx, order) not in STOPPED:
         return order.status == Status.PENDING or _state(tx, order) != "waiting"

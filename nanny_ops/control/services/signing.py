@@ -19,7 +19,7 @@ class Signer:
     """Sign with one key. The private half never leaves this object."""
 
     def __init__(self, private: Ed25519PrivateKey) -> None:
-        """Take the key."""
+        """Initialize with the private key."""
         self._private = private
         raw = private.public_key().public_bytes_raw()
         self.public_key, self.key_id = encode(raw), key_id(raw)

@@ -21,7 +21,7 @@ SECTIONS = {"snapshot": "guest.snapshots", "backup": "guest.backup"}
 
 @dataclass(frozen=True)
 class Presence:
-    """The result; ``there`` is None if unknown. Times in microseconds."""
+    """The result; ``exists`` is None if unknown. Times in microseconds."""
 
     exists: bool | None
     checked_at: int | None = None

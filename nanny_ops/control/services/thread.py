@@ -39,7 +39,7 @@ def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_i
 
 
 def create_for_investigation(tx: Tx, investigation: Operation) -> None:
-    """Give the person who has ordered an investigation a thread in which to talk about it."""
+    """Give the person who has ordered an investigation a thread about it."""
     thread = _build(investigation.created_by, investigation.team_id, investigation.created_at)
     title = _title_from(f"Investigation: {investigation.request['issue']}")
     store.add(tx, replace(thread, title=title, metadata={"investigation_id": investigation.id}))

@@ -20,7 +20,7 @@ from nanny_ops.protocol.watch import STEP
 
 #: The provider of steps and diagnoses that no model has written.
 RULES = "rules"
-#: More events of one type than the limit on steps permits, and characters of a step's reasoning that followers see.
+#: Upper bound on the events of one type, and characters of a step's reasoning that followers see.
 MAX_EVENTS, REASON_CAP = 1000, 500
 
 
@@ -97,7 +97,7 @@ def load(tx: Tx, operation: Operation) -> Transcript:
 
 
 def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:
-    """Store how the agent describes its system."""
+    """Store the agent's description of its system."""
     transcript.description = description
     events.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
 
@@ -113,7 +113,7 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
 
 
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
-    """Store a step; one of which nothing is permitted ends at once."""
+    """Store a step; a fully refused one ends at once."""
     transcript.steps.append(step)
     progress = _progress(step, "running", step.requested.reasoning, now)
     events.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
@@ -134,7 +134,7 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
 
 
 def add_tokens(tx: Tx, operation: Operation, tokens: int, episode_id: str, now: datetime) -> None:
-    """Store what a request to a model has cost."""
+    """Store the token usage of a request to a model."""
     events.emit(tx, operation, TOKENS, {"tokens": tokens, "episode_id": episode_id}, micros(now))
 
 

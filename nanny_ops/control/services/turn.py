@@ -33,23 +33,23 @@ class Question:
 
     text: str
     thread_id: str = ""
-    #: The thread if the asker names none; it may differ when a question is repeated.
+    #: The thread if the user names none; it may differ when a question is repeated.
     default_thread_id: str = ""
     chat_id: str = ""
     references: list[str] = field(default_factory=list)
     context: str = ""
-    #: Calls of tools that the asker has chosen.
+    #: Calls of tools that the user has chosen.
     calls: list[dict[str, Any]] = field(default_factory=list)
     metadata: dict[str, Any] = field(default_factory=dict)
     #: With either of these, the same question again returns the same run.
     run_id: str = ""
     idempotency_key: str = ""
-    #: What errors call the text.
+    #: The name of the text's field in errors.
     text_field: str = "text"
 
     @property
     def restarts_chat(self) -> bool:
-        """Whether it is the command that starts a chat afresh."""
+        """Whether it is the command that starts a new thread in a chat."""
         return bool(self.chat_id) and self.text.strip().lower() == NEW
 
 
@@ -113,7 +113,7 @@ def _find_repeated(tx: Tx, person: Person, question: Question, key: RequestKey, 
 
 
 def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings, now: datetime) -> Thread:
-    """Return the thread that takes a question; from now on it may have data of all the person's teams."""
+    """Return the thread for a question; from now on it may have data of all the person's teams."""
     thread = threads.of_chat(tx, person, question.chat_id) if question.chat_id else None
     if thread_id := question.thread_id or question.default_thread_id:
         thread = threads.get(tx, person, thread_id)
@@ -131,7 +131,7 @@ def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings,
 
 
 def _target(thread: Thread) -> str:
-    """Return the target that makes the runs of a thread, or of all threads of a chat, follow each other."""
+    """Return the target that makes the runs of a thread, or of all threads of a chat, run in sequence."""
     name = f"{thread.owner_id} {thread.chat_id}" if thread.chat_id else thread.id
     # Without a colon, after which clients expect the number of a guest.
     return f"thread-{hashlib.sha256(name.encode()).hexdigest()[:16]}"

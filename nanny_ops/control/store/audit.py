@@ -58,7 +58,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Verdict:
-    """The result of a verification; ``wrong`` is empty if the chain is valid, else ``seq`` is the first bad row."""
+    """The result of a verification; ``problem`` is empty if the chain is valid, else ``seq`` is the first bad row."""
 
     rows: int
     last: str
@@ -68,7 +68,7 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Filter:
-    """Which rows are wanted; ``teams`` None means all, also those of no team. Instants in microseconds."""
+    """Filter for rows; ``teams`` None means all, also those of no team. Instants in microseconds."""
 
     teams: Collection[str] | None
     action: str = ""

@@ -64,7 +64,7 @@ def relative_path(order: Operation) -> str:
 
 
 class GeneratedFile:
-    """A file that is being written; it gets its name only when it is whole."""
+    """A file that is being written; it gets its name only when it is complete."""
 
     def __init__(self, data_dir: Path, order: Operation) -> None:
         """Create an empty file, and remove what interrupted attempts have left."""
@@ -81,7 +81,7 @@ class GeneratedFile:
         self._sum.update(data)
 
     def keep(self) -> dict[str, Any]:
-        """Bring the file to disk; return its sha256 and bytes."""
+        """Sync the file to disk; return its sha256 and bytes."""
         self._file.flush()
         os.fsync(self._file.fileno())
         self._part.rename(self._path)

@@ -1,4 +1,4 @@
-"""What a search for guests needs of their upkeep."""
+"""Patch status data for the guest search."""
 
 from collections.abc import Collection
 

@@ -1,4 +1,4 @@
-"""Which operation holds a target, which ones wait for it, and which leases have lapsed."""
+"""Which operation holds a target, which ones wait for it, and which leases have expired."""
 
 from typing import Any
 
@@ -44,7 +44,7 @@ def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> lis
 
 
 def list_expired(tx: Tx, now: int, limit: int) -> list[Operation]:
-    """Return running operations whose lease has lapsed and that are not marked yet."""
+    """Return running operations whose lease has expired and that are not marked yet."""
     chosen = (operations.c.status == Status.RUNNING) & (operations.c.lease_until <= now)
     chosen &= operations.c.silent_at.is_(None)
     first = select(operations).where(chosen).order_by(operations.c.lease_until).limit(limit)

@@ -16,7 +16,7 @@ _LOGS = (
     (order_events, order_events.c.type == "status"),
     (audit, audit.c.action.not_in(("log.read", "login", "login_failed"))),
 )
-#: No log has an entry when an agent falls silent or returns, or when an object is reported for the first time.
+#: No log has an entry when an agent goes silent or returns, or when an object is reported for the first time.
 _COUNTS = (
     *(select(func.count()).select_from(table) for table in (guests, nodes)),
     *(select(func.count()).where(agents.c.last_seen >= bindparam(name)) for name in ("stale", "offline")),

@@ -18,7 +18,7 @@ STATUSES = {"open": OPEN, "failed": {Status.FAILED, Status.EXPIRED}, "completed"
 
 @dataclass(frozen=True, kw_only=True)
 class Filter:
-    """Which orders are wanted; ``agents`` are those that may have worked on ``target``."""
+    """Filter for orders; ``agents`` are those that may have worked on ``target``."""
 
     teams: Collection[str]
     kinds: Collection[str]

@@ -149,7 +149,7 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
 
 
 class Demand(NamedTuple):
-    """A package and how many wait for it; ``security`` is true if it is for one of them, None if one cannot tell."""
+    """A pending package with its target count; ``security`` is true if it is one for any, None if unknown."""
 
     name: str
     security: bool | None
@@ -158,7 +158,7 @@ class Demand(NamedTuple):
 
 
 def count_pending(tx: Tx, teams: Collection[str]) -> list[Demand]:
-    """Return the packages that are pending among :func:`list_targets`: security updates first, then the most wanted."""
+    """Return the pending packages among :func:`list_targets`: security updates first, then the most frequent."""
     rating = func.max(case((packages.c.security.is_(True), 2), (packages.c.security.is_(None), 1), else_=0))
     hosts = func.count(case((packages.c.target == "host", 1)))
     query = _on_machines(packages.c.name, rating, func.count(), hosts).group_by(packages.c.name)

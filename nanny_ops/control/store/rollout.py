@@ -33,7 +33,7 @@ class RingProgress(TypedDict):
 
 @dataclass
 class Progress:
-    """What a rollout has beside its order. ``window_end`` is that of the last window in which it has worked."""
+    """A rollout's state beside its order. ``window_end`` is that of the last window in which it has worked."""
 
     operation_id: str
     team_id: str
@@ -179,7 +179,7 @@ def change_pending(tx: Tx, rollout_id: str, last_ring: int, **values: Any) -> No
 
 
 def skip_pending(tx: Tx, rollout_id: str, last_ring: int, reason: str) -> None:
-    """Skip all pending targets up to a ring; the reason of each says how far it came."""
+    """Skip all pending targets up to a ring; the reason of each names its last step."""
     patched = {"reboot": f"Patched, but not rebooted. {reason}", "probe": f"Patched, but not verified. {reason}"}
     change_pending(
         tx, rollout_id, last_ring, state="skipped", reason=case(patched, value=rollout_targets.c.step, else_=reason)

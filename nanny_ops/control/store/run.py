@@ -44,7 +44,7 @@ class Run:
     sub_agent: str
     #: ``content``, ``tools_used``, ``result``, ``actions`` and ``memory`` after the last step, or ``error``.
     answer: dict[str, Any]
-    #: What became of each decided action, by its id.
+    #: The outcome of each decided action, by its id.
     outcomes: dict[str, Any]
     status: str
     created_at: int

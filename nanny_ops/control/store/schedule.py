@@ -40,7 +40,7 @@ class Schedule:
     created_at: int
     updated_by: str
     updated_at: int
-    #: When the scheduler last looked at it, and when it must look again.
+    #: When the scheduler last checked it, and when the next check is due.
     checked_at: int
     due_at: int | None = None
     #: The next start of its window, the next that is neither paused nor skipped, and its last run.
@@ -117,7 +117,7 @@ def due(tx: Tx, now: int) -> list[str]:
 
 
 def make_due(tx: Tx, window_id: str, now: int) -> None:
-    """Have the scheduler look at the schedules of a window that has changed."""
+    """Make the scheduler check the schedules of a window that has changed."""
     tx.connection.execute(update(rows).where(rows.c.window_id == window_id).values(due_at=now))
 
 

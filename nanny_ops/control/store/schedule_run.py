@@ -1,4 +1,4 @@
-"""Runs of schedules: what became of each occurrence."""
+"""Runs of schedules: the result of each occurrence."""
 
 from dataclasses import dataclass, replace
 from typing import Any

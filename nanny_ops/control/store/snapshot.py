@@ -46,7 +46,7 @@ class Snapshot:
 
 @dataclass(frozen=True)
 class CreatingPatch:
-    """The patch that a snapshot names as its maker."""
+    """The patch that a snapshot names as its creator."""
 
     id: str
     agent_id: str
@@ -144,7 +144,7 @@ def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[s
 
 
 def find_creating_patch(tx: Tx, operation_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
-    """Find the patch of this team's guest that a snapshot names as its maker."""
+    """Find the patch of this team's guest that a snapshot names as its creator."""
     chosen = (operations.c.id == operation_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
     columns = (operations.c.id, operations.c.agent_id, operations.c.status)
     row = tx.connection.execute(select(*columns).where(chosen & (operations.c.kind == "patch"))).first()

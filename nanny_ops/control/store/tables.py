@@ -219,8 +219,8 @@ script_signatures = Table(
     Column("added_by", Id),
 )
 
-#: Releases of the agent; an id names one archive for ever. Its bytes are in numbered pieces, so that every process of a
-#: control plane can serve any part without reading the whole.
+#: Releases of the agent; an id always names the same archive. Its bytes are in numbered pieces, so that every process
+#: of a control plane can serve any part without reading the whole.
 releases = Table(
     "releases",
     metadata,

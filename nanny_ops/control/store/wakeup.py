@@ -36,7 +36,7 @@ def due(tx: Tx, now: int) -> dict[str, str]:
 
 
 def make_due(tx: Tx, now: int) -> None:
-    """Bring all later wakeups forward."""
+    """Move all later wakeups forward."""
     tx.connection.execute(update(wakeups).where(wakeups.c.at > now).values(at=now))
 
 

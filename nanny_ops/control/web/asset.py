@@ -1,4 +1,4 @@
-"""Stylesheets, scripts and images. Their address has a digest of them all, so browsers keep them for good."""
+"""Stylesheets, scripts and images. Their address has a digest of them all, so browsers cache them indefinitely."""
 
 import hashlib
 from pathlib import Path

@@ -41,7 +41,7 @@ class FormState:
     _names: Counter[str] = field(default_factory=Counter)
 
     def begin(self, key: str) -> str:
-        """Note which form is rendered from here on, and return its key."""
+        """Record which form is rendered from here on, and return its key."""
         self._is_refused = bool(key) and self.sent.get("_form") == key
         return key
 

@@ -1,4 +1,4 @@
-"""The stream that tells a browser to fetch its page again. It carries no data, so each page checks rights itself."""
+"""The stream that triggers a browser's page refresh. It carries no data, so each page checks rights itself."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from nanny_ops.protocol.clock import micros
 router = make_router()
 #: Browsers of one person; they do not count among the person's streams of the API.
 PER_PERSON = 100
-#: Seconds between two reads of the logs: at least, and at most, since audit entries do not wake the bus.
+#: Minimum and maximum seconds between two reads of the logs; a maximum, since audit entries do not wake the bus.
 PAUSE, MAX_PAUSE = 0.2, 0.8
 #: Reads after the last browser has left, so that the next page need not be fetched twice.
 LINGER = 30

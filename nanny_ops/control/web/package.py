@@ -1,4 +1,4 @@
-"""Pending updates of the whole fleet by package, and the guests and hosts that wait for one."""
+"""Pending updates of the whole fleet by package, and the guests and hosts that need one."""
 
 from typing import Annotated
 
@@ -20,7 +20,7 @@ Name = Annotated[str, Query(max_length=255)]
 
 @router.get("/updates")
 async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
-    """Show the packages that wait somewhere, security updates first."""
+    """Show the pending packages, security updates first."""
     pending = await shared_read.read(visit, "updates", lambda tx: store.count_pending(tx, visit.person.teams))
     found = [row for row in pending if q.strip().casefold() in row.name.casefold() and (row.security or not security)]
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
@@ -38,7 +38,7 @@ def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
 
 @router.get("/updates/package")
 async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
-    """Show where one package waits; its name is in the query, since it may contain a slash."""
+    """Show where one package is pending; its name is in the query, since it may contain a slash."""
     wanted = store.PackageFilter(name=name, pending=True)
     found = await visit.control.database.read(
         lambda tx: service.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)

@@ -41,7 +41,7 @@ class Visit:
     now: datetime
 
     def render(self, template: str, /, **values: Any) -> HTMLResponse:
-        """Return a page; its template also gets ``who`` and ``visit``."""
+        """Return a page; its template also gets ``person`` and ``visit``."""
         return view.render(self.request, self.person, template, {"visit": self, **values})
 
     def redirect(self, url: str, notice: str = "") -> Response:
@@ -95,7 +95,7 @@ class _PageRoute(APIRoute):
 
 
 async def _prepare(request: Request) -> None:
-    """Note the time before anything is read and the page that a form is from; refuse what cannot be stored."""
+    """Record the start time and the page that a form is from; refuse what cannot be stored."""
     request.state.began, request.state.origin = state_of(request).clock(), ""
     if "\0" in request.scope["path"] or b"%00" in request.scope["query_string"]:
         raise BadRequest("The address contains a NUL character; remove it.")

@@ -20,7 +20,7 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.patch import PatchTerms
 
 router = make_router("/console/batches")
-#: Orders that run or went wrong come first.
+#: Running and failed orders come first.
 RANK = {"running": 0, "failed": 1, "expired": 1}
 
 

@@ -1,4 +1,4 @@
-"""Rollouts: their rings, their plans, and the buttons that approve and steer them."""
+"""Rollouts: their rings, their plans, and the buttons that approve and control them."""
 
 from typing import Annotated, Literal
 

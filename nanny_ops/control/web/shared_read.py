@@ -9,7 +9,7 @@ from nanny_ops.control.web.live import read_changes
 from nanny_ops.control.web.page import Visit
 
 T = TypeVar("T")
-#: Seconds that a result is used at most, since readings of usage do not count as a change.
+#: Maximum age of a result in seconds, since readings of usage do not count as a change.
 CACHE_SECONDS = 2.0
 _reads: dict[object, tuple[tuple[int, ...], asyncio.Task[Any]]] = {}
 

@@ -31,7 +31,7 @@ class View:
     """One page while it is rendered; ``view()`` in templates."""
 
     def __init__(self, request: Request) -> None:
-        """Read the browser's preferences, and take the notice that waits for it."""
+        """Read the browser's preferences, and consume its pending notice."""
         self.request = request
         self.now = getattr(request.state, "began", None) or state_of(request).clock()
         self.form: FormState = getattr(request.state, "refused", None) or FormState()

@@ -21,5 +21,5 @@ def test_a_rest_is_told_with_its_end_and_the_way_out() -> None:
     assert said.startswith("until 2026-01-31 02:15")
     assert "after 3 failures in a row, the last disk_full: /var" in said
     assert said.endswith("'nanny-ops agent resume pve1' ends that")
-    assert "is tried" in describe_pause({"hostname": "pve1", "resting": {**resting, "trial": True}})
+    assert "trial order" in describe_pause({"hostname": "pve1", "resting": {**resting, "trial": True}})
     assert describe_pause({"hostname": "pve1", "resting": None}) == ""

@@ -33,7 +33,7 @@ def test_who_changes_one_hears_what_it_reaches_and_what_not(capsys: pytest.Captu
     assert told.out == ""
     assert told.err == (
         "It counts at once: each of 2 orders that wait leaves nginx.\n"
-        "Too late for patch-1, an apply on lxc:100 that runs already.\n"
+        "Too late for patch-1, an apply on lxc:100 that is already running.\n"
     )
     exception.print_affected_orders(replace(MADE, reaches=0), "leaves")
     assert capsys.readouterr().err == ""

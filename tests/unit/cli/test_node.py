@@ -296,7 +296,7 @@ def test_status_says_whether_events_come_and_why_not(machine: Machine, capsys: A
     machine.register()
     notes = StatusFile(machine.home, lambda: datetime(2026, 12, 18, 18, tzinfo=UTC))
     notes.note("The stream's first event is 'PB_CONNECT'.")
-    assert status(machine, capsys)[1]["subscription"]["reason"] == "the daemon does not run"
+    assert status(machine, capsys)[1]["subscription"]["reason"] == "the daemon is not running"
     with lock.hold(machine.home):
         found = status(machine, capsys)[1]["subscription"]
         assert machine.run("status") == 0

@@ -70,7 +70,7 @@ def test_why_proxmox_is_not_read_is_said(machine: Machine, capsys: Any) -> None:
         found: dict[str, Any] = status(machine, capsys)[1]["proxmox"]
         return found
 
-    assert (state()["read"], state()["reason"]) == (False, "the daemon does not run")
+    assert (state()["read"], state()["reason"]) == (False, "the daemon is not running")
     machine.home.mkdir()
     with lock.hold(machine.home):
         assert "not read it yet" in state()["reason"]

@@ -64,7 +64,7 @@ def test_what_cannot_be_done_is_said(machine: Path, capsys: pytest.CaptureFixtur
     assert "no key 'nonsense'" in capsys.readouterr().err
     assert not (machine / "helper").exists()
     assert main(["trust", "--state-dir", str(machine / "agent")]) == 2
-    assert "begins jobs itself" in capsys.readouterr().err
+    assert "starts jobs itself" in capsys.readouterr().err
     (machine / "trusted-keys").write_text("")
     assert run(machine, FIRST.key_id) == 0
     assert "and no others" in capsys.readouterr().out

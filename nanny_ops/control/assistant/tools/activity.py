@@ -18,7 +18,7 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, OPEN
 from nanny_ops.protocol.rollout import FINAL_STATES
 
-#: The newest rows that a tool looks through.
+#: Maximum number of recent rows that a tool searches.
 SEARCHED = 5000
 
 

@@ -28,7 +28,7 @@ from nanny_ops.protocol.assistant import ToolResult
 
 Column = Literal["size", "addresses", "system", "tags", "pool", "network", "disks"]
 Setting = Literal["privileged", "onboot", "protection", "lock", "guest_agent", "tags"]
-#: How a setting is read, and what is said if it is on and off.
+#: How a setting is read, and the phrases for on and off.
 SETTINGS: dict[Setting, tuple[Callable[[Target], Any], str, str]] = {
     "privileged": (
         lambda guest: not guest.body.get("unprivileged") if guest.body.get("rootfs") else None,

@@ -1,4 +1,4 @@
-"""Start an investigation, follow it, tell it something, and stop it."""
+"""Start an investigation, follow it, give it a hint, and stop it."""
 
 from dataclasses import replace
 from typing import Annotated, Any
@@ -37,7 +37,7 @@ class InvestigationRef(Filter):
 
 
 class Note(InvestigationRef):
-    """Names an investigation, and what it should know."""
+    """Names an investigation, and a hint for it."""
 
     text: Text
 
@@ -49,7 +49,7 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
         raise ValidationFailed("Which host or guest should I investigate?", field="targets")
     if target.agent is None:
         raise Conflict(f"No agent runs on {target.node}; enrol one there to investigate {target.ref}.")
-    # Only its node can tell why a guest does not run.
+    # Only its node can show why a guest is not running.
     on_node = bool(target.vmid) and not target.is_up
     issue = f"Guest {target.vmid}: {args.issue}" if on_node else args.issue
     arguments = {
@@ -80,7 +80,7 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
         steps = transcript.load(view.tx, found).steps
         rows = [{"step": step.number, "checks": step.requested.reasoning, "done": bool(step.results)} for step in steps]
         state = f"is running, {count(len(steps), 'step')} so far" if steps else "waits for its agent"
-        summary = f"{name} {state}. Ask what it has found, or tell it what you know."
+        summary = f"{name} {state}. Ask what it has found, or give it a hint."
     figures = {"investigation_id": found.id, "status": found.status}
     subjects, sources = [target.ref] if target else [], [f"/api/investigations/{found.id}"]
     return ToolResult(summary=summary.strip(), rows=rows, figures=figures, subjects=subjects, sources=sources)
@@ -90,7 +90,7 @@ def tell_investigation(view: FleetView, args: Note) -> ToolResult:
     """Propose to give a running investigation a hint, which its next steps take into account."""
     found = _require_open(_find(view, args))
     return _proposal(
-        "tell_investigation", found.id, found.team_id, f"Tell {found.id}: {args.text}", {"text": args.text}
+        "tell_investigation", found.id, found.team_id, f"Hint for {found.id}: {args.text}", {"text": args.text}
     )
 
 

@@ -45,10 +45,10 @@ def cert_expiry(view: FleetView, args: ExpiryCheck) -> ToolResult:
         values = {"certificate": file, "expires": minute(expires), "days_left": int(left // 1)}
         verdicts.append((node, left <= args.days if ends else None, values))
     verdicts.sort(key=lambda verdict: (verdict[1] is None, verdict[2]["days_left"]))
-    subject = f"certificate that ends within {count(args.days, 'day')}"
+    subject = f"certificate that expires within {count(args.days, 'day')}"
     result = tally(verdicts, args, f"have a {subject}", f"have no {subject}", UNREAD, NODES)
     node, known, first = verdicts[0]
-    return result if known is None else extend(result, f"The earliest end is {first['expires']}, on {node.ref}.")
+    return result if known is None else extend(result, f"The earliest expiry is {first['expires']}, on {node.ref}.")
 
 
 def disk_health(view: FleetView, args: Check) -> ToolResult:

@@ -32,7 +32,7 @@ from nanny_ops.protocol.window import WindowRequest
 
 #: Names of targets and packages in the text of an action; its arguments have all.
 PREVIEWED = 20
-#: The least time that a plan must have before a schedule takes its targets.
+#: The minimum period of a plan that ends when a schedule of its targets opens.
 MIN_DURATION = timedelta(minutes=15)
 
 
@@ -112,7 +112,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
 
 
 def _set_period(view: FleetView, proposal: _Proposal, start: datetime, due: list[Target]) -> None:
-    """End a plan's time before a schedule takes its targets. Raises Conflict if that leaves none."""
+    """End a plan's period before a schedule of its targets opens. Raises Conflict if that leaves none."""
     first, zone = start.astimezone(UTC), start.tzinfo
     taken = free_time.first_conflict(view, due, first, first + proposal.length) if start > view.now else None
     if taken and taken.start < first + MIN_DURATION:

@@ -8,7 +8,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.reboot import RebootRequest
 
-#: These reboots run at once, without a rollout's regard for services.
+#: These reboots run at once, without a rollout's checks of services.
 MAX_REBOOTS = 10
 
 

@@ -47,7 +47,7 @@ FAMILIES = {
     "docker": ("containerd*", "runc"),
     "java": ("openjdk*",),
     "log4j": ("liblog4j*",),
-    # Holes that are better known than their software.
+    # Vulnerabilities that are better known by name than their software.
     "log4shell": ("liblog4j*", "log4j*"),
     "heartbleed": ("openssl*", "libssl*"),
     "regresshion": ("openssh*",),
@@ -101,7 +101,7 @@ def packages_of(
 
 
 def is_scanned(view: FleetView, target: Target) -> bool:
-    """Return whether a recent dry run tells what is pending on a target."""
+    """Return whether a target's pending updates are known from a recent dry run."""
     return target in view.upkeep and view.upkeep[target].state != "unknown"
 
 

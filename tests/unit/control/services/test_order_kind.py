@@ -89,7 +89,7 @@ def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: 
     script, _ = database.write_now(lambda tx: scripts.add(tx, person, upload, now))
     request = OrderRequest(agent_id="a1", vmid=100, script_id=script.id, args=["hello"])
     [agent] = database.read_now(lambda tx: agents.get_many(tx, ["a1"])).values()
-    with pytest.raises(Conflict, match="does not carry out"):
+    with pytest.raises(Conflict, match="does not support"):
         database.read_now(lambda tx: kind.draft(tx, person, agent, request, now))
     able = replace(agent, features=["patch"])
     draft = database.read_now(lambda tx: kind.draft(tx, person, able, request, now))

@@ -103,7 +103,7 @@ def test_what_is_held_back_since_then_is_left(site: Database, now: datetime) -> 
 @pytest.mark.parametrize(
     ("asked", "wrong", "said"),
     [
-        ({"exclude": ["vim"]}, ValidationFailed, "exclude: comes with the dry run"),
+        ({"exclude": ["vim"]}, ValidationFailed, "exclude: is inherited from the dry run"),
         ({"mode": "dry-run"}, ValidationFailed, "for mode apply"),
         ({"vmid": "102"}, Conflict, "order a dry run of this target"),
         ({"as_shown": "patch-none"}, NotFound, "patch-none"),

@@ -221,7 +221,7 @@ def test_who_may_order_what(plane: Plane) -> None:
     with pytest.raises(NotFound):
         plane.place(agent=replace(AGENT, id="agent-none"))
     plane.database.write_now(lambda tx: agents.change(tx, NEW.id, features=[]))
-    with pytest.raises(Conflict, match="does not carry out reboots"):
+    with pytest.raises(Conflict, match="does not support reboots"):
         plane.place(agent=NEW)
     for wrong in ({"vmid": "qemu/100"}, {"vmid": 100, "lxc_id": "lxc-101"}, {"expires_at": "2001-01-01T00:00:00Z"}):
         with pytest.raises(ValidationFailed):
