@@ -206,7 +206,11 @@ def test_machines_of_a_lab_are_left_out_and_the_run_ends_well(boss: httpx.Client
         ({"playbook": "look", "vars": {"note": "{{ 1 }}", "where": "/x"}}, 422, "must not contain a template"),
         ({"playbook": "facts", "limit": ["@/etc/passwd"]}, 422, "no host or group"),
         ({"playbook": "facts", "limits": ["x"]}, 422, ""),
-        ({"playbook": "look", "vars": {"note": "x", "where": "/x"}, "no_check_first": True}, 422, "required for a run without a check"),
+        (
+            {"playbook": "look", "vars": {"note": "x", "where": "/x"}, "no_check_first": True},
+            422,
+            "required for a run without a check",
+        ),
     ],
 )
 def test_what_is_wrong_is_refused_with_a_sentence(
