@@ -111,7 +111,7 @@ def test_the_first_of_two_results_stands(server: Server, operator: httpx.Client,
     deliver(agent, placed["id"], b"first")
     second = deliver(agent, placed["id"], b"second", success=False)
     assert second.status_code == 200
-    assert "stands" in second.json()["message"]
+    assert "is kept" in second.json()["message"]
     seen = operator.get(f"/api/patches/{placed['id']}").json()
     assert (seen["status"], seen["outcome"]) == ("completed", "nothing_to_do")
     assert operator.get(f"/api/patches/{placed['id']}/stdout").content == b"first"

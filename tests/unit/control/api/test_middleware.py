@@ -130,7 +130,7 @@ async def test_a_body_that_does_not_come_is_given_up(tmp_path: Path, kind: str) 
 
     app = create_app(Settings(data_dir=tmp_path))
     app.state.control.phase = "ready"
-    app.user_middleware[0].kwargs["patience"] = 0.05
+    app.user_middleware[0].kwargs["timeout"] = 0.05
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
         refused = await client.post("/api/auth/login", content=stuck(), headers={"content-type": kind})
     app.state.control.database.close()
