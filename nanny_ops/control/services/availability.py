@@ -20,6 +20,7 @@ from nanny_ops.control.store import availability as store
 from nanny_ops.control.store import maintenance
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.rollout import Target
+from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Outcome
 
@@ -192,7 +193,7 @@ class Availability:
         return [other for other in in_scope if self.down_reason(other) != "stopped" or other.place in self._busy]
 
     def _is_busy(self, machine: Candidate) -> bool:
-        host = (machine.place[0], f"host:{machine.agent.id}" if machine.agent else "")
+        host = (machine.place[0], host_key(machine.agent.id) if machine.agent else "")
         if machine.place in self._busy or self._busy.get(host) in {"reboot", "probe"}:
             return True
         return machine.place[0] in self._in_maintenance

@@ -5,12 +5,13 @@ These count as down: a container while it moves, the node itself, and during its
 
 from collections.abc import Iterator, Sequence
 
-from nanny_ops.control.services import maintenance_order, upkeep
+from nanny_ops.control.services import maintenance_order
 from nanny_ops.control.services.availability import Availability, Obstacle
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import maintenance as store
+from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.protocol.drain import Gate, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 
@@ -45,7 +46,7 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         down = find([guest for guest in containers if guest.location != node.name])
         first_started = [_place(scope, guest) for guest in staying if guest.vmid in run.progress.interrupted]
     else:
-        host = fleet.find((scope, upkeep.host_key(agent.id)))
+        host = fleet.find((scope, host_key(agent.id)))
         rebooted = [*filter(None, [host]), *find(staying if maintenance_order.needs_reboot(run, node) else [])]
         leaving = [guest for guest in containers if guest.location == node.name]
         managed = find([guest for guest in leaving if guest.method == "ha"])
@@ -66,7 +67,7 @@ def _read_fleet(run: MaintenanceRun) -> Availability:
         progress = store.progress_of(other)
         for node in (node for node in progress.nodes if node.drained):
             down = [guest for guest in node.guests if guest.kind == "lxc" or guest.method == "stay"]
-            for place in (progress.scope, upkeep.host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):
+            for place in (progress.scope, host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):
                 fleet.reserve(place, "drain")
     return fleet
 

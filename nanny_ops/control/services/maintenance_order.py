@@ -3,13 +3,14 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from nanny_ops.control.services import estimate, order, upkeep
+from nanny_ops.control.services import estimate, order
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import maintenance as store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
@@ -50,7 +51,7 @@ def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
 def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
     """Estimate the time from a node's current step until its guests are back. Raises NotFound."""
     agent, team_id = agent_of(run, node), run.operation.team_id
-    place = agent.cluster_pk or agent.id, upkeep.host_key(agent.id)
+    place = agent.cluster_pk or agent.id, host_key(agent.id)
     estimates = estimate.load(run.tx, team_id, "apply", run.now, agent.id)
     one_way = store.migration_seconds(run.tx, team_id, agent.id)
     if one_way is None:

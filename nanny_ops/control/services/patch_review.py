@@ -15,6 +15,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.patch_batch import Batch
 from nanny_ops.control.store.selection import GuestSummary
+from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchTerms
@@ -50,7 +51,7 @@ def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) ->
 def of_host(agent: Agent) -> Proposal:
     """Return a dry run of an agent's host."""
     request = BatchRequest(order=DRY_RUN, select=Select(agents=[agent.id]), team_id=agent.team_id)
-    return Proposal(request, {(agent.cluster_pk or agent.id, upkeep.host_key(agent.id)): ""})
+    return Proposal(request, {(agent.cluster_pk or agent.id, host_key(agent.id)): ""})
 
 
 def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:

@@ -15,6 +15,7 @@ from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import rollout as store
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.rollout import Target
+from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import Outcome, Status
 
@@ -49,7 +50,7 @@ def admit(run: Run, child: Operation) -> str:
     if child.request.get("mode") == "dry-run" or (agent := agents.find(run.tx, child.agent_id)) is None:
         return ""
     fleet = Availability(run.tx, child.team_id, run.request.service_tags, run.now, placed=False)
-    machine = fleet.find((agent.cluster_pk or agent.id, child.target if child.vmid else f"host:{agent.id}"))
+    machine = fleet.find((agent.cluster_pk or agent.id, child.target if child.vmid else host_key(agent.id)))
     if machine is None or machine.agent is None or machine.agent.id != agent.id:
         return "The guest has left this node."
     obstacle = fleet.obstacle(machine, child.kind)

@@ -19,7 +19,7 @@ from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.selection import GuestSummary
-from nanny_ops.control.store.upkeep import Upkeep
+from nanny_ops.control.store.upkeep import Upkeep, host_key
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.feature import QEMU
@@ -100,7 +100,7 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
             running.setdefault((guest.scope, guest.node), []).append(guest)
     for agent in capable:
         scope = agent.cluster_pk or agent.id
-        yield Target(agent, scope, upkeep.host_key(agent.id), "")
+        yield Target(agent, scope, host_key(agent.id), "")
         for guest in running.get(nodes.get(agent.id, ("", "")), ()):
             if guest.scope == scope and (guest.kind == "lxc" or QEMU in agent.features):
                 yield Target(agent, scope, f"{guest.kind}:{guest.vmid}", f"{guest.kind}-{guest.vmid}")

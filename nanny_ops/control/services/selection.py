@@ -5,7 +5,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
-from nanny_ops.control.services.upkeep import host_key
 from nanny_ops.control.services.validators import tags
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import policy as policies
@@ -15,7 +14,7 @@ from nanny_ops.control.store import upkeep
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.selection import GuestSummary
-from nanny_ops.control.store.upkeep import Pending
+from nanny_ops.control.store.upkeep import Pending, host_key
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 

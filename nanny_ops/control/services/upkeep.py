@@ -20,7 +20,7 @@ from nanny_ops.control.store import upkeep as store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.upkeep import Pending, Upkeep
+from nanny_ops.control.store.upkeep import Pending, Upkeep, host_key, target_key
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -166,7 +166,7 @@ def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> 
     Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
     either. If the VMID was reused by a guest that reports another system, the old scan is ignored.
     """
-    kept = store.find(tx, agent.cluster_pk or agent.id, host_key(agent.id) if target == "host" else target)
+    kept = store.find(tx, agent.cluster_pk or agent.id, target_key(agent.id, target))
     system = System(**kept.body["system"]) if kept and kept.body.get("system") else System()
     same = not named(reported) or script_for([system.id])[0] == script_for(reported)[0]
     return [f"{system.id}:{system.version}", *reported] if system.id and same else list(reported)
@@ -207,12 +207,7 @@ def place(tx: Tx, operation: Operation) -> tuple[str, str]:
     """Return the key of an operation's target."""
     agent = agents.find(tx, operation.agent_id)
     scope = (agent.cluster_pk if agent else None) or operation.agent_id
-    return scope, host_key(operation.agent_id) if operation.target == "host" else operation.target
-
-
-def host_key(agent_id: str) -> str:
-    """Return the key of an agent's host."""
-    return f"host:{agent_id}"
+    return scope, target_key(operation.agent_id, operation.target)
 
 
 def _report_fields(report: PatchReport | None) -> dict[str, Any]:

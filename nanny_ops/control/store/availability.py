@@ -13,6 +13,7 @@ from nanny_ops.control.store.rollout import IS_OPEN, TARGETS, Target
 from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
 from nanny_ops.control.store.selection import GuestSummary
 from nanny_ops.control.store.tables import agents, operations
+from nanny_ops.control.store.upkeep import target_key
 
 _TEAM, _SCOPE = bindparam("team", type_=Text), bindparam("scope", type_=Text)
 _AGENT_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
@@ -109,7 +110,7 @@ def votes(tx: Tx, scope: str) -> dict[str, tuple[int, bool]]:
 def targets_in_change(tx: Tx, team_id: str, now: int) -> dict[tuple[str, str], str]:
     """Return the targets that an order is changing, or may still be, each with the kind of the order."""
     return {
-        (row.scope, f"host:{row.agent_id}" if row.target == "host" else row.target): row.kind
+        (row.scope, target_key(row.agent_id, row.target)): row.kind
         for row in tx.connection.execute(_HELD, {"now": now})
         if row.team_id == team_id and row.mode != "dry-run"
     }

@@ -6,6 +6,7 @@ from sqlalchemy import ColumnElement, func, or_, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import agents, packages
+from nanny_ops.control.store.upkeep import target_key
 from nanny_ops.protocol.rollout import PlannedPackage
 
 
@@ -23,7 +24,7 @@ def pending(tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = ()) ->
     for agent_id, target, name, old, new, security in tx.connection.execute(query).all():
         if (change := (name, old, new, security)) not in shared:
             shared[change] = PlannedPackage(name=name, old_version=old, version=new, security=security)
-        found.setdefault(_key(agent_id, target), []).append(shared[change])
+        found.setdefault(target_key(agent_id, target), []).append(shared[change])
     return found
 
 
@@ -32,14 +33,10 @@ def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, int]:
     newest = func.max(packages.c.seen_at)
     query = select(packages.c.agent_id, packages.c.target, newest).where(_is_pending(team_id, scope))
     rows = tx.connection.execute(query.group_by(packages.c.agent_id, packages.c.target).order_by(newest))
-    return {_key(agent_id, target): at for agent_id, target, at in rows}
+    return {target_key(agent_id, target): at for agent_id, target, at in rows}
 
 
 def _is_pending(team_id: str, scope: str) -> ColumnElement[bool]:
     members = select(agents.c.id).where(func.coalesce(agents.c.cluster_pk, agents.c.id) == scope)
     members = members.where(agents.c.team_id == team_id, agents.c.status != "revoked")
     return packages.c.agent_id.in_(members) & (packages.c.installed != packages.c.candidate)
-
-
-def _key(agent_id: str, target: str) -> str:
-    return f"host:{agent_id}" if target == "host" else target

@@ -43,6 +43,16 @@ class Pending:
     undecided: int
 
 
+def host_key(agent_id: str) -> str:
+    """Return the key of an agent's host."""
+    return f"host:{agent_id}"
+
+
+def target_key(agent_id: str, target: str) -> str:
+    """Return the key of the target of an agent's order: ``host`` is not unique within a scope."""
+    return host_key(agent_id) if target == "host" else target
+
+
 def find(tx: Tx, scope: str, target: str) -> Upkeep | None:
     """Return the patch status of one target."""
     return tx.found(("upkeep", scope, target), lambda: _find(tx, scope, target))
@@ -88,11 +98,11 @@ def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
 def inherit(tx: Tx, old: str, new: str) -> None:
     """Attribute one agent's scans, and its host, to another agent."""
     tx.connection.execute(update(upkeep).where(upkeep.c.agent_id == old).values(agent_id=new))
-    for row in tx.connection.execute(select(upkeep).where(upkeep.c.target == f"host:{old}")).all():
-        moved = Upkeep(**{**row._mapping, "target": f"host:{new}"})
+    for row in tx.connection.execute(select(upkeep).where(upkeep.c.target == host_key(old))).all():
+        moved = Upkeep(**{**row._mapping, "target": host_key(new)})
         if find(tx, row.scope, moved.target) is None:
             put(tx, moved)
-    tx.connection.execute(delete(upkeep).where(upkeep.c.target == f"host:{old}"))
+    tx.connection.execute(delete(upkeep).where(upkeep.c.target == host_key(old)))
 
 
 def of_teams(
@@ -128,7 +138,7 @@ def pending(
     for target, agent_id, *counts in tx.connection.execute(select(*keys, *counted).where(chosen).group_by(*keys)).all():
         if agent_id not in members:  # revoked
             continue
-        key = (members[agent_id], f"host:{agent_id}" if target == "host" else target)
+        key = (members[agent_id], target_key(agent_id, target))
         if (before := found.get(key)) is not None:  # another agent has scanned the guest as well
             counts = [old + new for old, new in zip(vars(before).values(), counts, strict=True)]
         found[key] = Pending(*counts)
