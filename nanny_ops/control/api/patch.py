@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 from fastapi import Body, Query, Response
 from fastapi import Request as HttpRequest
-from pydantic import TypeAdapter, ValidationError
+from pydantic import TypeAdapter
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api.order import (
@@ -18,8 +18,7 @@ from nanny_ops.control.api.order import (
     strict,
 )
 from nanny_ops.control.api.page import Listed, Paging
-from nanny_ops.control.api.problem import from_validation
-from nanny_ops.control.api.request_body import read_of
+from nanny_ops.control.api.request_body import read_of, validated
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.api.state import person as authenticate
@@ -78,10 +77,7 @@ async def place_directly(control: State, scope: Scope, receive: Receive, send: S
     key = request.headers.get("idempotency-key", "")
     if len(key) > KEY_LENGTH:
         raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
-    try:
-        body = REQUEST.validate_json(await read_of(request))
-    except ValidationError as error:
-        raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+    body = validated(REQUEST, await read_of(request))
     operation, new = await place_order(control, person, "patch", body, key)
     response = PATCH_OPERATION.dump_json(service.to_response(operation))
     headers = (

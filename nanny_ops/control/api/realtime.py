@@ -4,12 +4,14 @@ import re
 from typing import Annotated, Any
 
 from fastapi import Header, Request, Response
+from pydantic import TypeAdapter
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.problem import FLAT
+from nanny_ops.control.api.request_body import read_of, validated
 from nanny_ops.control.api.router_loader import Router
-from nanny_ops.control.api.state import AsAgent, Control, Peer, State, peer_of, session
+from nanny_ops.control.api.state import AsAgent, Control, Peer, State, host_agent, peer_of, session
 from nanny_ops.control.api.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.services import duplicate
 from nanny_ops.control.services import realtime as service
@@ -23,6 +25,7 @@ router = Router(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
 SEQUENCE = re.compile(r"[0-9]{1,18}")
 #: Maximum open streams without a subscription per address.
 UNBOUND_PER_PEER = 100
+SUBSCRIBE = TypeAdapter(Subscribe)
 STREAM: dict[int | str, dict[str, Any]] = {
     200: {
         "content": {"text/event-stream": {"schema": {"type": "string"}}},
@@ -85,6 +88,20 @@ def position_of(last_event_id: str | None) -> int | None:
 )
 async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) -> Response:
     """Bind a stream to the agent and to channels; missed events are sent first."""
+    await _subscribe(body, agent, control)
+    return Response(status_code=204)
+
+
+async def subscribe_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+    """Do the same as :func:`subscribe_realtime` without FastAPI, for a fleet that connects at once."""
+    request = Request(scope, receive)
+    agent = await host_agent(request)
+    await _subscribe(validated(SUBSCRIBE, await read_of(request)), agent, control)
+    await send({"type": "http.response.start", "status": 204, "headers": []})
+    await send({"type": "http.response.body", "body": b""})
+
+
+async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
     unknown = [channel for channel in body.subscriptions if channel not in CHANNELS]
     if unknown:
         raise UnknownChannel(f"There is no channel '{unknown[0]}'; channels are {', '.join(CHANNELS)}.")
@@ -103,7 +120,6 @@ async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) 
     control.streams.go_live(stream, frames, missed.upto)
     if replaced:
         await _record_replacement(control, agent)
-    return Response(status_code=204)
 
 
 def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
@@ -118,4 +134,4 @@ async def _record_replacement(control: State, agent: HostAgent) -> None:
         await control.database.write(lambda tx: duplicate.flag(tx, agent.id, duplicate.REPLACED, now))
 
 
-DIRECT = {("GET", "/api/realtime"): open_directly}
+DIRECT = {("GET", "/api/realtime"): open_directly, ("POST", "/api/realtime"): subscribe_directly}

@@ -96,6 +96,14 @@ async def read_of(request: Request) -> bytes:
     return await read(request.receive, request.headers.get("content-length"))
 
 
+def validated(adapter: TypeAdapter[T], raw: bytes) -> T:
+    """Return the record of a JSON body. Raises BadRequest, or ValidationFailed that names the field."""
+    try:
+        return adapter.validate_json(raw)
+    except ValidationError as error:
+        raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+
+
 def refuse_actions(raw: bytes) -> None:
     """Raise UnknownAction for a body with an ``action``: that belongs to another dialect."""
     try:

@@ -52,6 +52,7 @@ def test_a_wrong_subscription_is_refused(
             "unknown client": agent.client.post("/api/realtime", json={**said, "clientId": "nobody"}),
             "unknown channel": agent.client.post("/api/realtime", json={**said, "subscriptions": ["weather"]}),
             "no client": agent.client.post("/api/realtime", json={"subscriptions": []}),
+            "not JSON": agent.client.post("/api/realtime", content=b"{"),
             "right": agent.client.post("/api/realtime", json=said),
         }
     found = {name: (answer.status_code, answer.content and answer.json()["error"]) for name, answer in answers.items()}
@@ -62,6 +63,7 @@ def test_a_wrong_subscription_is_refused(
         "unknown client": (404, "not_found"),
         "unknown channel": (400, "unknown_channel"),
         "no client": (400, "validation_error"),
+        "not JSON": (400, "bad_request"),
         "right": (204, b""),
     }
 

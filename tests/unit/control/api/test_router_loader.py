@@ -31,7 +31,7 @@ def test_a_request_loads_only_its_section() -> None:
     assert not app.routes
     loader.load("/api/realtime")
     assert set(paths(app.routes)) == {"/api/realtime"}
-    assert list(loader.direct) == [("GET", "/api/realtime")]
+    assert list(loader.direct) == [("GET", "/api/realtime"), ("POST", "/api/realtime")]
 
 
 def test_the_order_of_routes_does_not_depend_on_the_order_of_requests() -> None:
