@@ -10,13 +10,15 @@ refuse UPDATE and DELETE; they protect against mistakes, not against the owner o
 import hashlib
 import hmac
 import json
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
+from operator import itemgetter
 from typing import Any
 
 from sqlalchemy import ColumnElement, String, func, insert, inspect, select, true, update
 
+from nanny_ops.control.store.audit_actor import Caller
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import audit, audit_head
 
@@ -54,6 +56,10 @@ class Row:
     detail: str
     prev: str
     hash: str
+
+
+_HASHED_VALUES = itemgetter(*(name for name in Row.__dataclass_fields__ if name != "hash"))
+_COMPACT, _SORTED = json.JSONEncoder(separators=(",", ":")), json.JSONEncoder(sort_keys=True)
 
 
 @dataclass(frozen=True)
@@ -169,8 +175,11 @@ def has_hash(tx: Tx, hashed: str) -> bool:
 
 def digest(row: Row) -> str:
     """Return the hash that a row must have."""
-    values = [getattr(row, name) for name in Row.__dataclass_fields__ if name != "hash"]
-    return hashlib.sha256(json.dumps(values, separators=(",", ":")).encode()).hexdigest()
+    return _hash(_HASHED_VALUES(vars(row)))
+
+
+def _hash(values: Sequence[int | str]) -> str:
+    return hashlib.sha256(_COMPACT.encode(values).encode()).hexdigest()
 
 
 def _head(tx: Tx) -> tuple[int, str, bool]:
@@ -189,23 +198,22 @@ def _head(tx: Tx) -> tuple[int, str, bool]:
 def _add(
     tx: Tx, last: int, prev: str, at: int, action: str, resource: str, team_id: str, detail: dict[str, Any]
 ) -> tuple[int, str]:
-    caller = tx.caller
-    texts = {
-        "kind": caller.kind,
-        "actor": caller.id,
-        "name": caller.name,
-        "token_id": caller.token_id,
-        "action": action,
-        "object": resource,
-        "team_id": team_id,
-        "peer": caller.peer,
-        "request_id": caller.request_id,
-    }
-    kept = {name: _sanitize(text)[: WIDTHS[name]] for name, text in texts.items()}
-    row = Row(seq=last + 1, at=at, **kept, detail=json.dumps(detail, sort_keys=True), prev=prev, hash="")
-    values = {**vars(row), "hash": digest(row)}
-    tx.execute(INSERT, values)
-    return row.seq, values["hash"]
+    texts = {"action": action, "object": resource, "team_id": team_id}
+    row = {"seq": last + 1, "at": at, **_caller_columns(tx.caller), **_fitted(texts)}
+    row["detail"], row["prev"] = _SORTED.encode(detail), prev
+    hashed = row["hash"] = _hash(_HASHED_VALUES(row))
+    tx.execute(INSERT, row)
+    return last + 1, hashed
+
+
+@lru_cache(maxsize=1)  # a batch writes a thousand rows for one caller
+def _caller_columns(caller: Caller) -> dict[str, Any]:
+    texts = {"kind": caller.kind, "actor": caller.id, "name": caller.name, "token_id": caller.token_id}
+    return _fitted({**texts, "peer": caller.peer, "request_id": caller.request_id})
+
+
+def _fitted(texts: dict[str, str]) -> dict[str, Any]:
+    return {name: _sanitize(text)[: WIDTHS[name]] for name, text in texts.items()}
 
 
 def _compared(tx: Tx, walked: Verdict, last: int) -> Verdict:

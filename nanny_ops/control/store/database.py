@@ -13,6 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -336,6 +337,15 @@ def _settle(works: list[_Work]) -> None:
             work.future.set_result(work.outcome)
 
 
+def _encode_json(value: Any) -> str:
+    """Use the faster encoder where it writes ASCII that is read back as the same value; it turns NaN into null."""
+    with suppress(TypeError, ValueError, OverflowError, msgspec.MsgspecError):
+        text = msgspec.json.encode(value)
+        if text.isascii() and msgspec.json.decode(text) == value:
+            return text.decode()
+    return json.dumps(value)
+
+
 def _decode_json(text: str) -> Any:
     try:
         return msgspec.json.decode(text)
@@ -354,6 +364,7 @@ def _engine(url: str, *, pool_size: int, query_only: bool = False) -> Engine:
         pool_size=pool_size,
         max_overflow=2,
         connect_args={"check_same_thread": False, "timeout": 10},
+        json_serializer=_encode_json,
         json_deserializer=_decode_json,
     )
 

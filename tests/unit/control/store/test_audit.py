@@ -259,3 +259,8 @@ def test_entries_of_one_commit_follow_each_other_past_one_that_is_undone(tmp_pat
     assert [row.object for row in rows(database)] == ["op-1", "op-3", "op-4"]
     assert verify(database).problem == ""
     database.close()
+
+
+def test_the_hash_of_a_row_stays_as_released() -> None:
+    row = store.Row(1, 2, "person", "user-1", "Zo\xeb\x7f", "", "a.b", "x", "t", "", "", '{"a": 1}', ZERO_HASH, "")
+    assert store.digest(row) == "25f56b797f5f6d5d8e6474e982330ace9b2a8883ce9a1e71f3501fa518de2b9d"

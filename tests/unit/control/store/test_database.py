@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from sqlalchemy import JSON, event, insert, literal, select, text
-from sqlalchemy.exc import IntegrityError
+from sqlalchemy.exc import IntegrityError, StatementError
 
 from nanny_ops.control.store import schema
 from nanny_ops.control.store.database import CHANNEL, Database, Tx, _Work, sqlite_url
@@ -217,5 +217,8 @@ async def test_how_durable_a_commit_is_is_set_only_where_it_changes(database: Da
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_whatever_is_stored_as_json_is_read_back(database: Database) -> None:
     with database.engine.connect() as connection:
-        for value in (float("inf"), "\ud800", "\0", 10**30, 0.1, None):
+        for value in (float("inf"), "\ud800", "\0", 10**30, 0.1, None, "Zo\xeb", {"a": ["b", True]}):
             assert connection.execute(select(literal([value], JSON))).scalar() == [value]
+        for value in ({"a"}, b"a"):  # PostgreSQL's encoder refuses them too
+            with pytest.raises(StatementError, match="not JSON serializable"):
+                connection.execute(select(literal([value], JSON)))
