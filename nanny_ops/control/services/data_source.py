@@ -1,6 +1,6 @@
 """The source of each object: which agent reported it, when, and whether one still does."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -14,6 +14,7 @@ from nanny_ops.control.store import proxmox as store
 from nanny_ops.control.store import storage as storages_
 from nanny_ops.control.store import task as tasks_
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.exposition import ExportedGuest
 from nanny_ops.control.store.inventory import Reporter
 from nanny_ops.protocol.clock import micros, stamp_micros
 
@@ -37,27 +38,29 @@ class Sources:
     agents: Mapping[str, agents.Agent]
     reporters: Mapping[str, Reporter]
     clusters: Mapping[str, str]
-    usage: Mapping[str, Mapping[str, Mapping[str, float | None]]]
+    usage: Mapping[str, series.Series]
     lines: Mapping[tuple[str, str], Mapping[str, str]]
     mute: Collection[str]
     now: datetime
 
 
-def sources_of(tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts: bool = True) -> Sources:
-    """Find the sources of some objects."""
-    agent_ids = {resource.reported_by for resource in resources}
+def sources_of(
+    tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts: bool = True, guests: Sequence[ExportedGuest] = ()
+) -> Sources:
+    """Find the sources of some objects, and of further ``guests``, whose facts are not read."""
+    agent_ids = {resource.reported_by for resource in resources} | {guest.reported_by for guest in guests}
     pks = {
         resource.cluster_pk for resource in resources if not isinstance(resource, store.Cluster) and resource.cluster_pk
-    }
+    } | {guest.cluster_pk for guest in guests if guest.cluster_pk}
     reporters = inventory.reporters_by_agent(tx, agent_ids)
     named = {name for resource in resources for name in all_names(resource)} if with_facts else set()
     return Sources(
         agents=agents.get_many(tx, agent_ids),
         reporters=reporters,
         clusters=store.cluster_names(tx, pks),
-        usage={row.agent_id: _usage(row.usage) for row in reporters.values() if row.usage is not None},
+        usage={row.agent_id: series.unpack(row.usage) for row in reporters.values() if row.usage is not None},
         lines=facts.problem_states(tx, agent_ids, named) if reporters and with_facts else {},
-        mute=_mute(tx, resources, now),
+        mute=_mute(tx, resources, now) | reporting_agents.unreported_ids(tx, "guest", guests, micros(now)),
         now=now,
     )
 
@@ -71,18 +74,20 @@ def _mute(tx: Tx, resources: Sequence[Thing], now: datetime) -> set[str]:
     return found
 
 
-def _usage(body: bytes) -> dict[str, dict[str, float | None]]:
-    readings = series.unpack(body)
-    return {key: readings.at(place) for place, key in enumerate(readings.keys)}
-
-
 def reading_of(resource: store.Node | store.Guest, key: str, sources: Sources) -> dict[str, float | None] | None:
     """Return the last usage reading of an object, None if its agent now reports another cluster."""
-    last = sources.reporters.get(resource.reported_by)
-    if last is None or last.scope != resource.scope:
+    found = values_of(resource, key, sources)
+    return None if found is None else {name: series.known(value) for name, value in found}
+
+
+def values_of(
+    resource: store.Node | store.Guest | ExportedGuest, key: str, sources: Sources
+) -> Iterator[tuple[str, float]] | None:
+    """Do the same without building a dictionary; unknown is NaN."""
+    readings = sources.usage.get(resource.reported_by)
+    if readings is None or sources.reporters[resource.reported_by].scope != resource.scope:
         return None
-    found = sources.usage.get(resource.reported_by, {}).get(key)
-    return None if found is None else dict(found)
+    return readings.row(key)
 
 
 def own_names(resource: Thing) -> set[str]:
@@ -111,7 +116,7 @@ def is_unreported(resource: Thing, sources: Sources) -> bool:
     return resource.id in sources.mute
 
 
-def reported_at(resource: Thing, sources: Sources) -> int:
+def reported_at(resource: Thing | ExportedGuest, sources: Sources) -> int:
     """Return when an object was last reported.
 
     A report may omit unchanged nodes and guests. It counts for them while it is about their cluster and its agent still

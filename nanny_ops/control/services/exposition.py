@@ -7,11 +7,12 @@ directly, since the registry of prometheus_client takes ten times as long for 1,
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any
 
-from nanny_ops.control.services.fleet import Fleet
+from nanny_ops.control.services.fleet import Fleet, GuestReading, split_tags
 
 HELP: dict[str, str] = {
     "pve_up": "Whether a cluster is quorate, a node online, a guest running, a storage available; 0 where unknown.",
@@ -80,19 +81,25 @@ class Page:
 
     def text(self) -> bytes:
         """Return the page in the text format 0.0.4."""
-        return "".join(self._blocks()).encode()
+        return b"".join(block.encode() for block in self._blocks())
 
     def _blocks(self) -> Iterator[str]:
         for name, lines in self.lines.items():
             if lines:
                 kind = "counter" if name.endswith("bytes_total") else "gauge"
-                yield f"# HELP {name} {HELP[name]}\n# TYPE {name} {kind}\n"
-                yield f"{name}{{" + f"\n{name}{{".join(lines) + "\n"
+                yield f"# HELP {name} {HELP[name]}\n# TYPE {name} {kind}\n{name}{{"
+                yield f"\n{name}{{".join(lines)
+                yield "\n"
 
 
 def written(**labels: str) -> str:
     """Format labels; their values may contain any character."""
     return ",".join([f'{key}="{_escape(text)}"' for key, text in labels.items()])
+
+
+@lru_cache(maxsize=4096)  # guests share their cluster, node and tags
+def _placement(home: str, node: str, tags: str) -> tuple[str, str, str]:
+    return written(cluster=home), written(node=node), written(tags=";".join(sorted(split_tags(tags))))
 
 
 def _escape(text: str) -> str:
@@ -108,12 +115,16 @@ def exposition(fleet: Fleet, resting: Collection[tuple[str, str]] = ()) -> bytes
         _node(page, row, homes.of(row), fleet.bodies.get(row["id"], {}))
         if (_scope(row), row["name"]) in resting:
             page.add("nanny_node_resting", 1, written(id=f"node/{row['name']}", cluster=homes.of(row)))
-    for row in fleet.guests:
-        _guest(page, row, homes.of(row), fleet.bodies.get(row["id"], {}))
+    uncovered: Counter[str] = Counter()
+    for reading in fleet.guests:
+        home, body = homes.of_guest(reading), reading.guest.exported()
+        _guest(page, reading, home, body)
+        if (covered := (body.get("backup") or {}).get("covered")) is not None:
+            uncovered[home] += not covered
     for row in fleet.storages:
         _storage(page, row, homes.of(row))
-    for home, uncovered in homes.uncovered(fleet).items():
-        page.add("pve_not_backed_up_total", uncovered, written(id=homes.id_of(home), cluster=home))
+    for home, number in uncovered.items():
+        page.add("pve_not_backed_up_total", number, written(id=homes.id_of(home), cluster=home))
     return page.text()
 
 
@@ -132,23 +143,21 @@ class ClusterLabels:
         self._plain = {self.of(row): str(row["cluster_name"]) for row in fleet.clusters}
 
     def of(self, row: Row) -> str:
-        """Return the label of a cluster, node, guest or storage."""
-        scope = _scope(row)
-        name = self._names.get(scope) or row["cluster_name"] or row.get("node") or scope
-        return f"{name} ({scope})" if self._counts[name] > 1 else str(name)
+        """Return the label of a cluster, node or storage."""
+        return self._label(_scope(row), row["cluster_name"] or row.get("node"))
+
+    def of_guest(self, reading: GuestReading) -> str:
+        """Return the label of a guest."""
+        guest = reading.guest
+        return self._label(guest.cluster_pk or guest.reported_by, reading.cluster_name or guest.node)
 
     def id_of(self, home: str) -> str:
         """Return the label ``id`` that a cluster's other samples have."""
         return f"cluster/{self._plain.get(home, home)}"
 
-    def uncovered(self, fleet: Fleet) -> dict[str, int]:
-        """Return the number of guests without a backup job, by cluster, if known."""
-        found: dict[str, int] = {}
-        for row in fleet.guests:
-            covered = (fleet.bodies.get(row["id"], {}).get("backup") or {}).get("covered")
-            if covered is not None:
-                found[self.of(row)] = found.get(self.of(row), 0) + (not covered)
-        return found
+    def _label(self, scope: str, fallback: str | None) -> str:
+        name = self._names.get(scope) or fallback or scope
+        return f"{name} ({scope})" if self._counts[name] > 1 else str(name)
 
 
 def _scope(row: Row) -> str:
@@ -157,14 +166,14 @@ def _scope(row: Row) -> str:
 
 def _cluster(page: Page, row: Row, home: str) -> None:
     labels = written(id=f"cluster/{row['cluster_name']}", cluster=home)
-    _state(page, row, row["status"] == "quorate", labels)
+    _state(page, row["status"], row["freshness_seconds"], labels, up=row["status"] == "quorate")
     info = {key: str(row[key]) for key in ("nodes", "quorate", "version")}
     page.add("pve_cluster_info", 1, labels, **info)
 
 
 def _node(page: Page, row: Row, home: str, body: Row) -> None:
     labels = written(id=f"node/{row['name']}", cluster=home)
-    _state(page, row, row["status"] == "online", labels)
+    _state(page, row["status"], row["freshness_seconds"], labels, up=row["status"] == "online")
     level, number = str(body.get("level") or ""), str(body.get("node_id", ""))
     page.add("pve_node_info", 1, labels, level=level, name=row["name"], nodeid=number)
     if row["pve_version"]:
@@ -172,20 +181,21 @@ def _node(page: Page, row: Row, home: str, body: Row) -> None:
         version, _, repoid = (rest or row["pve_version"]).partition("/")
         release = ".".join(version.split(".")[:2])
         page.add("pve_version_info", 1, labels, release=release, repoid=repoid, version=version)
-    _readings(page, row, labels, up=row["status"] == "online")
+    if row["status"] == "online":
+        _readings(page, (row["usage"] or {}).items(), labels)
 
 
-def _guest(page: Page, row: Row, home: str, body: Row) -> None:
-    node, kind = row["node"], row["kind"]
-    key = f"{kind}/{row['vmid']}"
-    labels = f'id="{key}",cluster="{_escape(home)}"'
-    _state(page, row, row["status"] == "running", labels)
-    template, tags = str(int(bool(row["template"]))), ";".join(sorted(row["tags"]))
-    placed = f'{labels},node="{_escape(node)}"'
-    info = f'name="{_escape(row["name"])}",type="{kind}",template="{template}",tags="{_escape(tags)}"'
+def _guest(page: Page, reading: GuestReading, home: str, body: Row) -> None:
+    guest, _, status, age, usage = reading
+    node, kind, key = guest.node, guest.kind, f"{guest.kind}/{guest.vmid}"
+    cluster_label, node_label, tags_label = _placement(home, node, guest.tags)
+    labels = f'id="{key}",{cluster_label}'
+    _state(page, status, age, labels, up=status == "running")
+    placed = f"{labels},{node_label}"
+    info = f'name="{_escape(guest.name)}",type="{kind}",template="{1 if guest.template else 0}",{tags_label}'
     page.add("pve_guest_info", 1, f"{placed},{info}")
-    if row["lock"]:
-        page.add("pve_lock_state", 1, labels, state=row["lock"])
+    if guest.lock:
+        page.add("pve_lock_state", 1, labels, state=guest.lock)
     if body.get("ha_state"):
         page.add("pve_ha_state", 1, labels, state=str(body["ha_state"]))
     if body.get("onboot") is not None:
@@ -194,7 +204,8 @@ def _guest(page: Page, row: Row, home: str, body: Row) -> None:
         page.add("pve_not_backed_up_info", 1, labels)
     for job in body.get("replication") or []:
         _replication(page, job, home, key, node)
-    _readings(page, row, labels, up=row["status"] != "unknown")
+    if status != "unknown":
+        _readings(page, usage, labels)
 
 
 def _replication(page: Page, job: Row, home: str, guest: str, node: str) -> None:
@@ -212,7 +223,7 @@ def _replication(page: Page, job: Row, home: str, guest: str, node: str) -> None
 
 def _storage(page: Page, row: Row, home: str) -> None:
     labels = written(id=f"storage/{row['node']}/{row['name']}", cluster=home)
-    _state(page, row, row["status"] in {"available", "active"}, labels)
+    _state(page, row["status"], row["freshness_seconds"], labels, up=row["status"] in {"available", "active"})
     info = {"node": row["node"], "storage": row["name"], "plugintype": row["kind"]}
     page.add("pve_storage_info", 1, labels, **info, content=",".join(row["content"]))
     page.add("pve_storage_shared", int(row["shared"]), labels)
@@ -222,16 +233,16 @@ def _storage(page: Page, row: Row, home: str) -> None:
                 page.add(name, row[key], labels)
 
 
-def _state(page: Page, row: Row, up: bool, labels: str) -> None:
-    page.add("pve_up", int(up), labels)
-    page.add("nanny_pve_age_seconds", row["freshness_seconds"], labels)
-    if row["status"] == "unknown":
+def _state(page: Page, status: str, age: int, labels: str, *, up: bool) -> None:
+    page.lines["pve_up"].append(f"{labels}}} {1 if up else 0}")
+    page.lines["nanny_pve_age_seconds"].append(f"{labels}}} {age}")
+    if status == "unknown":
         page.add("nanny_pve_unknown", 1, labels)
 
 
-def _readings(page: Page, row: Row, labels: str, *, up: bool) -> None:
-    for key, value in (row["usage"] or {}).items() if up else ():
-        if value is not None and key in READINGS:
+def _readings(page: Page, usage: Iterable[tuple[str, float]], labels: str) -> None:
+    for key, value in usage:
+        if value == value and key in READINGS:  # not NaN
             line = f"{labels}}} {value if value % 1 else int(value)}"
             for name in READINGS[key]:
                 page.lines[name].append(line)

@@ -4,10 +4,10 @@ An object that no agent reports now is ``unknown``, whatever its last state: not
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from nanny_ops.control.services import guest_system, upkeep, usage
 from nanny_ops.control.services.data_source import (
@@ -20,6 +20,7 @@ from nanny_ops.control.services.data_source import (
     reported_at,
     source,
     sources_of,
+    values_of,
 )
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import fact as facts
@@ -27,6 +28,7 @@ from nanny_ops.control.store import proxmox as store
 from nanny_ops.control.store import storage as storages_
 from nanny_ops.control.store import task as tasks_
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.exposition import ExportedGuest, guests_of
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros, stamp_micros
 
@@ -56,13 +58,23 @@ class Page:
     total: int
 
 
+class GuestReading(NamedTuple):
+    """A guest with its current status, the seconds since its last report, and its last usage."""
+
+    guest: ExportedGuest
+    cluster_name: str | None
+    status: str
+    freshness_seconds: int
+    usage: Iterable[tuple[str, float]]
+
+
 @dataclass(frozen=True)
 class Fleet:
-    """All objects as responses; ``bodies`` are the reports of nodes and guests, by our id."""
+    """Guests, to be read once, and the other objects as responses; ``bodies`` are the reports of nodes by our id."""
 
     clusters: list[dict[str, Any]]
     nodes: list[dict[str, Any]]
-    guests: list[dict[str, Any]]
+    guests: Iterable[GuestReading]
     storages: list[dict[str, Any]]
     bodies: Mapping[str, Mapping[str, Any]]
 
@@ -110,21 +122,20 @@ def list_for_export(tx: Tx, person: Person, cluster: str, now: datetime) -> Flee
 
     Raises NotFound.
     """
-    wanted = store.GuestFilter(cluster=cluster)
     found_clusters, _ = store.cluster_page(tx, person.teams, MAX_ROWS, 0)
     found_nodes, _ = store.node_page(tx, person.teams, MAX_ROWS, 0, cluster=cluster, gone=False)
-    found_guests, _ = store.guest_page(tx, person.teams, MAX_ROWS, 0, wanted)
+    found_guests = guests_of(tx, person.teams, cluster)
     found_storages, _ = storages_.page(tx, person.teams, MAX_ROWS, 0, storages_.StorageFilter(cluster=cluster))
     chosen = [item for item in found_clusters if cluster in {"", item.id, item.cluster_name}]
     if cluster and not chosen:
         _require_exists(tx, person, cluster)
-    sources = sources_of(tx, [*chosen, *found_nodes, *found_guests, *found_storages], now, with_facts=False)
+    sources = sources_of(tx, [*chosen, *found_nodes, *found_storages], now, with_facts=False, guests=found_guests)
     return Fleet(
         clusters=_without_upkeep(chosen, sources),
         nodes=_without_upkeep(found_nodes, sources),
         guests=_for_export(found_guests, sources),
         storages=_without_upkeep(found_storages, sources),
-        bodies={**{node.id: node.body for node in found_nodes}, **{guest.id: guest.body for guest in found_guests}},
+        bodies={node.id: node.body for node in found_nodes},
     )
 
 
@@ -245,27 +256,17 @@ def _without_upkeep(resources: Sequence[Thing], sources: Sources) -> list[dict[s
     return [{**_task_row(resource, sources), **source(resource, sources)} for resource in resources]
 
 
-def _for_export(found: Sequence[store.Guest], sources: Sources) -> list[dict[str, Any]]:
-    """Return guests with only the fields that metrics use."""
+def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[GuestReading]:
+    """Yield one at a time: thousands that stay in memory keep the garbage collector busy."""
     instant = micros(sources.now)
-    return [
-        {
-            "id": item.id,
-            "vmid": item.vmid,
-            "kind": item.kind,
-            "name": item.name,
-            "node": item.node,
-            "status": _guest_status(item, sources),
-            "tags": _tags(item),
-            "lock": item.lock,
-            "template": item.template,
-            "agent_id": item.reported_by,
-            "freshness_seconds": max(0, (instant - reported_at(item, sources)) // 1_000_000),
-            "usage": reading_of(item, usage.guest_key(item.kind, item.vmid), sources),
-            **_place(item, sources),
-        }
-        for item in found
-    ]
+    for item in found:
+        yield GuestReading(
+            item,
+            sources.clusters.get(item.cluster_pk or ""),
+            _guest_status(item, sources),
+            max(0, (instant - reported_at(item, sources)) // 1_000_000),
+            values_of(item, usage.guest_key(item.kind, item.vmid), sources) or (),
+        )
 
 
 def _task_row(resource: Thing, sources: Sources) -> dict[str, Any]:
@@ -305,12 +306,13 @@ def _node(resource: store.Node, sources: Sources) -> dict[str, Any]:
     }
 
 
-def _guest_status(resource: store.Guest, sources: Sources) -> str:
+def _guest_status(resource: store.Guest | ExportedGuest, sources: Sources) -> str:
     return "unknown" if resource.unknown_since is not None or resource.id in sources.mute else resource.status
 
 
-def _tags(resource: store.Guest) -> list[str]:
-    return resource.tags.replace(";", " ").replace(",", " ").split()
+def split_tags(text: str) -> list[str]:
+    """Return a guest's tags as they were written."""
+    return text.replace(";", " ").replace(",", " ").split()
 
 
 def _guest(resource: store.Guest, sources: Sources) -> dict[str, Any]:
@@ -319,7 +321,7 @@ def _guest(resource: store.Guest, sources: Sources) -> dict[str, Any]:
         "status": _guest_status(resource, sources),
         "last_status": resource.status,
         **_place(resource, sources),
-        "tags": _tags(resource),
+        "tags": split_tags(resource.tags),
         "pool": resource.pool,
         "lock": resource.lock,
         "template": resource.template,

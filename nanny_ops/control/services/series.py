@@ -8,8 +8,9 @@ import math
 import sys
 import zlib
 from array import array
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Literal
 
 NAN = math.nan
@@ -27,6 +28,16 @@ class Series:
     def at(self, place: int) -> dict[str, float | None]:
         """Return the values of one row; unknown is None."""
         return {name: known(column[place]) for name, column in self.columns.items()}
+
+    @cached_property
+    def _rows(self) -> dict[str, tuple[float, ...]]:
+        rows = zip(*self.columns.values(), strict=True) if self.columns else [()] * len(self.keys)
+        return dict(zip(self.keys, rows, strict=True))
+
+    def row(self, key: str) -> Iterator[tuple[str, float]] | None:
+        """Return the names and values of a row, once; unknown is NaN. None if there is no such row."""
+        values = self._rows.get(key)
+        return None if values is None else zip(self.columns, values, strict=True)
 
 
 def known(value: float) -> float | None:

@@ -311,7 +311,7 @@ class GuestFilter:
 
 def guest_page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: GuestFilter) -> tuple[list[Guest], int]:
     """Return a page of guests by number, and how many there are."""
-    rows, total = _page(tx, guests, _filtered(teams, wanted), [guests.c.vmid, guests.c.id], limit, offset)
+    rows, total = _page(tx, guests, matching_guests(teams, wanted), [guests.c.vmid, guests.c.id], limit, offset)
     return list(starmap(Guest, rows)), total
 
 
@@ -328,7 +328,8 @@ def names(tx: Tx, teams: Collection[str], noun: str) -> dict[str, str]:
     return {row.id: row.name for row in rows}
 
 
-def _filtered(teams: Collection[str], wanted: GuestFilter) -> Condition:
+def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
+    """Return the condition of a filter."""
     chosen: Condition = guests.c.team_id.in_(teams) & (guests.c.vmid.in_(wanted.vmids) if wanted.vmids else true())
     for name in ("node", "kind", "vmid", "pool", "lock", "template"):
         if (value := getattr(wanted, name)) not in ("", None):
@@ -381,9 +382,7 @@ def _in_cluster(table: Table, named: str) -> Condition:
     return (table.c.cluster_pk == named) | table.c.cluster_pk.in_(found)
 
 
-def _page(
-    tx: Tx, table: Table, chosen: Condition, order: list[Any], limit: int, offset: int
-) -> tuple[list[Row[Any]], int]:
+def _page(tx: Tx, table: Table, chosen: Condition, order: list[Any], limit: int, offset: int) -> tuple[list[Any], int]:
     rows = tx.connection.execute(select(table).where(chosen).order_by(*order).limit(limit).offset(offset)).all()
     return list(rows), total_of(tx, table, chosen, len(rows), limit, offset)
 

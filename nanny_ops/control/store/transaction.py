@@ -1,6 +1,6 @@
 """What a service may do within a transaction."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
@@ -10,6 +10,7 @@ from sqlalchemy import ColumnElement, Connection, Executable, Select, Table, fun
 from nanny_ops.control.store.audit_actor import SYSTEM, Caller
 
 T = TypeVar("T")
+K = TypeVar("K", bound=tuple[Any, ...])
 
 
 @dataclass
@@ -38,6 +39,11 @@ class Tx:
         elif rows:
             self.connection.execute(statement, rows if len(rows) > 1 else rows[0])
 
+    def tuples(self, query: "Select[Any]") -> list[tuple[Any, ...]]:
+        """Return the driver's own rows, which is faster for thousands: JSON is not decoded, and true may be 1."""
+        with self.connection.execute(query) as result:
+            return list(result.cursor.fetchall())
+
     def finish(self, name: str, run: Callable[[], None]) -> None:
         """Run a step of which only the last call matters: immediately, or once at the end of :meth:`together`."""
         if self._held is None:
@@ -47,15 +53,35 @@ class Tx:
 
     def found(self, key: tuple[Any, ...], find: Callable[[], T]) -> T:
         """Return the value for a key; it is cached in read-only transactions and within :meth:`together`."""
-        if self._held is None and not self.only_reads:
+        if not self._caches:
             return find()
         if key not in self._found:
             self._found[key] = find()
         return cast("T", self._found[key])
 
+    def found_all(self, noun: str, keys: Collection[K], find: Callable[[list[K]], Mapping[K, T]]) -> dict[K, T]:
+        """Do the same for many keys of a noun, with one call of ``find`` for those that are not cached.
+
+        Keys without a value are omitted.
+        """
+        known = self._found if self._caches else {}
+        if missing := [key for key in keys if (noun, *key) not in known]:
+            read = find(missing)
+            known.update({(noun, *key): read.get(key) for key in missing})
+        return {key: value for key in keys if (value := known[noun, *key]) is not None}
+
+    def cached(self, key: tuple[Any, ...]) -> Any:
+        """Return the value that :meth:`found` has for a key; None if it would have to be read."""
+        return self._found.get(key)
+
     def read_ahead(self, found: Mapping[tuple[Any, ...], Any]) -> None:
         """Prefill the cache of :meth:`found`: one query for many keys costs as much as one for a single key."""
-        self._found.update(found)
+        if self._caches:
+            self._found.update(found)
+
+    @property
+    def _caches(self) -> bool:
+        return self.only_reads or self._held is not None
 
     @contextmanager
     def together(self) -> Iterator[None]:
@@ -70,7 +96,8 @@ class Tx:
                 self.connection.execute(statement, rows)
         finally:
             last, self._held, self._last = self._last, None, {}
-            self._found.clear()
+            if not self.only_reads:
+                self._found.clear()
         for run in last.values():
             run()
 

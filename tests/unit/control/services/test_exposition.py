@@ -1,11 +1,14 @@
 """Samples that Prometheus takes, whatever things are called."""
 
+import json
 from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
 from nanny_ops.control.services.exposition import HELP, exposition
-from nanny_ops.control.services.fleet import Fleet
+from nanny_ops.control.services.fleet import Fleet, GuestReading
+from nanny_ops.control.services.series import NAN
+from nanny_ops.control.store.exposition import ExportedGuest
 
 
 def cluster(key: str, name: str, status: str = "quorate") -> dict[str, Any]:
@@ -13,10 +16,10 @@ def cluster(key: str, name: str, status: str = "quorate") -> dict[str, Any]:
     return {"id": key, "cluster_id": key, "cluster_name": name, "status": status, **told}
 
 
-def guest(home: str | None, vmid: int = 100, **fields: Any) -> dict[str, Any]:
-    told = {"id": f"g-{home}-{vmid}", "cluster": home, "cluster_name": "lab", "agent_id": "agent-1", "node": "pve1"}
-    told |= {"vmid": vmid, "kind": "lxc", "name": "web", "status": "running", "template": False, "tags": ["b", "a"]}
-    return {**told, "lock": "", "usage": {"cpu": 0.5, "netin": 7}, "freshness_seconds": 3, **fields}
+def guest(home: str, status: str = "running", body: Any = None, **fields: Any) -> GuestReading:
+    report = json.dumps({"description": "Serves the shop.", **(body or {})})
+    row = ExportedGuest("g", home, home, 100, "lxc", "web", "pve1", status, "b;a", "agent-1", 0, None, "", 0, report)
+    return GuestReading(row._replace(**fields), "lab", status, 3, [("cpu", 0.5), ("netin", 7), ("mem", NAN)])
 
 
 def samples(fleet: Fleet) -> dict[tuple[str, ...], float]:
@@ -30,8 +33,8 @@ def samples(fleet: Fleet) -> dict[tuple[str, ...], float]:
 
 
 def test_two_clusters_of_one_name_are_told_apart() -> None:
-    bodies = {"g-c1-100": {"backup": {"covered": False}}}
-    fleet = Fleet([cluster("c1", "lab"), cluster("c2", "lab")], [], [guest("c1"), guest("c2")], [], bodies)
+    bare = guest("c1", body={"backup": {"covered": False}})
+    fleet = Fleet([cluster("c1", "lab"), cluster("c2", "lab")], [], [bare, guest("c2")], [], {})
     found = samples(fleet)
     assert found["pve_not_backed_up_total", "cluster=lab (c1)", "id=cluster/lab"] == 1
     assert ("pve_up", "cluster=lab (c1)", "id=cluster/lab") in found
@@ -46,6 +49,12 @@ def test_what_is_unknown_is_not_up_and_has_no_readings() -> None:
     assert not [key for key in found if key[0] == "pve_cpu_usage_ratio"]
 
 
+def test_only_known_readings_are_exported() -> None:
+    found = {key[0]: value for key, value in samples(Fleet([], [], [guest("c1")], [], {})).items()}
+    assert (found["pve_cpu_usage_ratio"], found["pve_network_receive_bytes_total"]) == (0.5, 7)
+    assert "pve_memory_usage_bytes" not in found
+
+
 def test_names_may_hold_anything() -> None:
     odd = 'a"b\\c\nd'
     found = samples(Fleet([cluster("c1", "lab")], [], [guest("c1", name=odd, lock="backup")], [], {}))
@@ -56,10 +65,16 @@ def test_names_may_hold_anything() -> None:
 def test_slower_facts() -> None:
     job = {"id": "100-0", "target": "pve2", "last_sync": 5, "next_sync": 9, "fail_count": 2}
     body = {"onboot": True, "ha_state": "started", "backup": {"covered": False}, "replication": [job]}
-    found = samples(Fleet([cluster("c1", "lab")], [], [guest("c1")], [], {"g-c1-100": body}))
+    found = samples(Fleet([cluster("c1", "lab")], [], [guest("c1", body=body)], [], {}))
     assert found["pve_replication_failed_syncs", "cluster=lab", "id=100-0"] == 2
     assert found["pve_not_backed_up_total", "cluster=lab", "id=cluster/lab"] == 1
     assert found["pve_ha_state", "cluster=lab", "id=lxc/100", "state=started"] == 1
+
+
+def test_a_report_that_is_not_strict_json_is_exported() -> None:
+    for odd in (float("nan"), "\ud800"):
+        found = samples(Fleet([], [], [guest("c1", body={"odd": odd, "onboot": 1})], [], {}))
+        assert found["pve_onboot_status", "cluster=lab", "id=lxc/100", "node=pve1", "type=lxc"] == 1
 
 
 def test_no_name_without_a_meaning() -> None:

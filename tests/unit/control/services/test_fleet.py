@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.services import fleet
+from nanny_ops.control.services.exposition import exposition
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import proxmox as store
@@ -122,3 +123,16 @@ def test_a_list_of_what_is_not_there_says_what_there_is(told: Database, now: dat
     with pytest.raises(NotFound, match="nope"):
         told.read_now(lambda tx: fleet.list_for_export(tx, WHO, "nope", now))
     assert guests(node="pve1") == 0
+
+
+def test_the_export_has_the_report_and_the_usage_of_each_guest(database: Database, now: datetime) -> None:
+    site = Site(database, now, nodes=("pve1",))
+    site.add(102, "pve1", extra={"template": 1})
+    site.add(101, "pve1", extra={"onboot": 1, "tags": "b;a"})
+    site.says("pve1")
+    text = database.read_now(lambda tx: exposition(fleet.list_for_export(tx, WHO, "lab", site.now))).decode()
+    labels = 'id="lxc/101",cluster="lab"'
+    assert f'pve_guest_info{{{labels},node="pve1",name="g101",type="lxc",template="0",tags="a;b"}} 1' in text
+    assert 'name="g102",type="lxc",template="1"' in text
+    assert f'pve_onboot_status{{{labels},node="pve1",type="lxc"}} 1' in text
+    assert f"pve_memory_usage_bytes{{{labels}}} 201" in text

@@ -43,3 +43,9 @@ def test_two_parts_become_one_and_the_later_word_counts() -> None:
 def test_a_reading_of_a_thousand_guests_is_small() -> None:
     rows = ((f"lxc/{n}", {"cpu": n / 1000, "mem": n * 1_000_003, "netin": n * 77, "uptime": n}) for n in range(1000))
     assert len(series.pack(series.of_rows(rows, ("cpu", "mem", "netin", "uptime")))) < 30_000
+
+
+def test_a_row_is_found_by_its_key() -> None:
+    found = series.of_rows([("a", {"cpu": 1.0}), ("b", {"cpu": 2.0})], ("cpu",))
+    assert (list(found.row("b")), found.row("c")) == ([("cpu", 2.0)], None)
+    assert list(series.unpack(series.pack(series.of_rows([("a", {})], ("cpu",)))).row("a")) == []

@@ -51,3 +51,29 @@ def test_only_a_transaction_that_writes_looks_again(database: Database) -> None:
         return len(found)
 
     assert (database.read_now(looks), database.write_now(looks)) == (1, 2)
+
+
+def test_only_missing_keys_are_read_and_only_where_nothing_is_written(database: Database) -> None:
+    def reads(tx: Tx) -> list[list[tuple[int]]]:
+        calls: list[list[tuple[int]]] = []
+
+        def find(keys: list[tuple[int]]) -> dict[tuple[int], str]:
+            calls.append(keys)
+            return {(1,): "one", (3,): "three"}
+
+        assert tx.found_all("number", [(1,), (2,)], find) == {(1,): "one"}
+        assert tx.found_all("number", [(1,), (2,), (3,)], find) == {(1,): "one", (3,): "three"}
+        return calls
+
+    assert database.read_now(reads) == [[(1,), (2,)], [(3,)]]
+    assert database.write_now(reads) == [[(1,), (2,)], [(1,), (2,), (3,)]]
+
+
+def test_the_cache_outlives_a_block_only_where_nothing_is_written(database: Database) -> None:
+    def cached(tx: Tx) -> list[str | None]:
+        with tx.together():
+            tx.read_ahead({("inside",): "kept"})
+        tx.read_ahead({("outside",): "kept"})
+        return [tx.cached(("inside",)), tx.cached(("outside",))]
+
+    assert (database.read_now(cached), database.write_now(cached)) == (["kept", "kept"], [None, None])
