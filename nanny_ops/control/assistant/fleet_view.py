@@ -181,7 +181,7 @@ class FleetView:
 
     @cached_property
     def _guest_rows(self) -> list[proxmox.Guest]:
-        return proxmox.guest_page(self.tx, self.person.teams, MAX_ROWS, 0, proxmox.GuestFilter())[0]
+        return selection.all_guests(self.tx, self.person.teams)
 
     @cached_property
     def _by_order(self) -> dict[tuple[str, str], Target]:

@@ -20,6 +20,7 @@ from nanny_ops.control.store import availability as store
 from nanny_ops.control.store import maintenance
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.rollout import Target
+from nanny_ops.control.store.selection import cached_summaries
 from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Outcome
@@ -215,7 +216,7 @@ class Availability:
         return self._by_service[scope]
 
     def _scopes_with(self, tag: str) -> list[str]:
-        if len(self._members) < FEW_SERVICES:
+        if len(self._members) < FEW_SERVICES and cached_summaries(self._tx, self._team_id) is None:
             return store.scopes_with_tag(self._tx, self._team_id, tag)
         return sorted(self._scopes_by_tag.get(tag, ()))
 

@@ -1,6 +1,6 @@
 """What a rollout is expected to do to each target, and when it is expected to end."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 from functools import lru_cache
@@ -11,10 +11,11 @@ from nanny_ops.control.services import capacity, estimate, hold
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.services.occurrence import Span
 from nanny_ops.control.services.selection import Candidate
-from nanny_ops.control.store import inventory, package_exception, storage, upkeep
+from nanny_ops.control.store import package_exception, selection, storage, upkeep
 from nanny_ops.control.store import rollout_plan as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.package_exception import TaggedGuest
+from nanny_ops.control.store.proxmox import Guest
 from nanny_ops.control.store.rollout import RingProgress, Target
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
@@ -37,7 +38,6 @@ class Forecast:
         """Read the team-wide data."""
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
-        self._upkeep = upkeep.of_teams(tx, [team_id])
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = package_exception.active(tx, team_id, micros(now))
         self._wanted: dict[str, bool] = {}
@@ -45,14 +45,15 @@ class Forecast:
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, int] | None = None
         self._storages: dict[tuple[str, str], str] = {}
-        self._bodies: dict[int, dict[str, Any]] = {}
-        self._vmids: dict[str, list[int]] = {}
+        self._upkeep: dict[tuple[str, str], upkeep.Upkeep] = {}
+        self._guests: dict[tuple[str, int], Guest] = {}
 
-    def expect(self, machines: Iterable[Candidate]) -> None:
-        """Name the targets that will be planned, so that those of a cluster are read together."""
-        for machine in machines:
-            if machine.guest is not None:
-                self._vmids.setdefault(machine.guest.scope, []).append(machine.guest.vmid)
+    def expect(self, machines: Collection[Candidate]) -> None:
+        """Read what is known of the targets that will be planned; call it before :meth:`plan`."""
+        self._upkeep = upkeep.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
+        if self._terms.policy.mode != "dry-run" and self._terms.policy.protect != "none":
+            guests = [(machine.guest.scope, machine.guest.vmid) for machine in machines if machine.guest is not None]
+            self._guests = selection.get_guests(self._tx, guests)
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
         """Return the row and the plan of a target."""
@@ -87,7 +88,7 @@ class Forecast:
 
     def _enter(self, scope: str) -> None:
         if scope != self._scope:
-            self._scope, self._bodies, self._seen = scope, {}, None
+            self._scope, self._seen = scope, None
             only = self._terms.policy.only  # a name also matches with an architecture suffix
             self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
             self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
@@ -132,9 +133,8 @@ class Forecast:
             return "none", "A host has no snapshot or backup."
         if policy.protect == "none":
             return "none", "The policy asks for no snapshot or backup."
-        if (vmid := machine.guest.vmid) not in self._bodies:
-            self._bodies |= inventory.bodies_of(self._tx, self._scope, {vmid, *self._vmids.pop(self._scope, ())})
-        body = self._bodies.get(vmid, {})
+        guest = self._guests.get((machine.guest.scope, machine.guest.vmid))
+        body = guest.body if guest else {}
         if policy.protect != "require-backup":
             return "snapshot", self._snapshot_gap(machine.node, body)
         age = self._now.timestamp() - (body.get("backup") or {}).get("last_at", 0)

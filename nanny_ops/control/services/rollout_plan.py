@@ -86,6 +86,11 @@ def make(
     tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Callable[[Place], bool] | None = None
 ) -> Plan:
     """Plan a rollout, optionally for some of its targets only; nothing is written. Raises as :func:`check`."""
+    with tx.together():  # nothing is written, but each row is read only once
+        return _make(tx, team_id, request, now, only)
+
+
+def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Callable[[Place], bool] | None) -> Plan:
     check(tx, team_id, request)
     chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
@@ -127,9 +132,11 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
         with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
             return make(tx, progress.team_id, request, now)
     plan, forecast = load(tx, progress, request), Forecast(tx, progress.team_id, request, now)
-    for row, _ in sorted(plan.entries, key=lambda entry: entry[0].scope):
-        if (row.state, row.step) == ("pending", "patch") and (machine := forecast.fleet.find(row.place)):
-            plan.entries[row.position] = (row, forecast.plan(machine, row.ring, row.position)[1])
+    rows = [row for row, _ in plan.entries if (row.state, row.step) == ("pending", "patch")]
+    todo = [(row, machine) for row in rows if (machine := forecast.fleet.find(row.place))]
+    forecast.expect([machine for _, machine in todo])
+    for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
+        plan.entries[row.position] = (row, forecast.plan(machine, row.ring, row.position)[1])
     return plan
 
 
@@ -166,14 +173,13 @@ def _accepted(
 ) -> tuple[list[Candidate], list[Skipped]]:
     """Return the targets for which an order could be placed now, and the others with the reason."""
     accepted, refused = [], []
-    with tx.together():  # nothing is written, but scripts and policies are read only once
-        selection.read_ahead(tx, team_id, targets)
-        for target in targets:
-            try:
-                rollout_order.draft(tx, request, target, "patch", "", now)
-                accepted.append(target)
-            except NoScriptForTarget as error:
-                refused.append(selection.skipped(target, "no_script", error.message))
-            except (Conflict, ValidationFailed) as error:
-                refused.append(selection.skipped(target, "refused", error.message))
+    selection.read_ahead(tx, team_id, targets)
+    for target in targets:
+        try:
+            rollout_order.draft(tx, request, target, "patch", "", now)
+            accepted.append(target)
+        except NoScriptForTarget as error:
+            refused.append(selection.skipped(target, "no_script", error.message))
+        except (Conflict, ValidationFailed) as error:
+            refused.append(selection.skipped(target, "refused", error.message))
     return accepted, refused

@@ -130,13 +130,8 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
 
 def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
     """Prefetch, with a few queries, the data that the orders of all targets need."""
-    scopes: dict[str, list[int]] = {}
-    for target in targets:
-        if target.guest is not None:
-            scopes.setdefault(target.guest.scope, []).append(target.guest.vmid)
-    for scope, vmids in scopes.items():
-        store.read_guests_ahead(tx, scope, vmids)
-    upkeep.read_ahead(tx, [team_id], {target.place for target in targets})
+    store.get_guests(tx, [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None])
+    upkeep.get_many(tx, [team_id], {target.place for target in targets})
     policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 
 

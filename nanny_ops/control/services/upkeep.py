@@ -34,10 +34,8 @@ STALE = 7 * DAY
 RESTART_FIELDS, MAX_ITEMS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest"), 100
 #: Maximum targets examined for one response.
 MAX_ROWS = 100_000
-#: Maximum targets that a query names; beyond that whole clusters are read.
-MAX_KEYS_PER_QUERY = 1_000
 NONE_PENDING = Pending(0, 0, 0)
-AnyGuest = inventory.Guest | selection.GuestSummary
+AnyGuest = inventory.Guest | selection.GuestSummary | selection.ListedGuest
 #: As released: programs may compare it.
 NEVER = "Nobody has looked yet."
 REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
@@ -61,7 +59,6 @@ class _Lookup:
 
     upkeep: Mapping[tuple[str, str], Upkeep]
     pending: Mapping[tuple[str, str], Pending]
-    clusters: Mapping[str, str]
     #: The agents that scanned, by id.
     agents: Mapping[str, Agent]
     silent: Collection[str]
@@ -124,16 +121,22 @@ def page(
     """
     enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
     hosts = [item for item in enrolled if item.status != "revoked"]
-    guests = [item for item in selection.guest_summaries(tx, person.teams) if not item.template]
-    places = {item.cluster_pk for item in hosts} | {item.cluster_pk for item in guests}
-    clusters = inventory.cluster_names(tx, {pk for pk in places if pk})
-    known = _known(tx, person.teams, None, None, clusters, now)
-    mute = unreported(tx, guests, now)
-    assessed: list[tuple[Assessment, Agent | AnyGuest]] = [(_assess_host(item, known), item) for item in hosts]
-    assessed += [(_assess_guest(item, known, unknown=item.id in mute), item) for item in guests]
-    found = assessed if wanted == TargetFilter() else [pair for pair in assessed if _matches(pair[0], wanted, known)]
-    found.sort(key=_severity)
-    return [_row(state, item, known) for state, item in found[offset : offset + limit]], len(found)
+    guests = selection.listed_guests(tx, person.teams)
+    needs_reports = bool(wanted.support) or wanted.restart is not None
+    kept = store.of_teams(tx, person.teams) if needs_reports else store.without_reports(tx, person.teams)
+    known = _known(tx, kept, store.pending(tx, person.teams), enrolled, now)
+    mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
+    targets: list[Agent | AnyGuest] = [*hosts, *guests]
+    assessed = ((_assess(known, _key(item), unknown=item.id in mute), item) for item in targets)
+    if wanted != TargetFilter():
+        assessed = (pair for pair in assessed if _matches(pair[0], wanted, known))
+    found = sorted((*_severity(*pair), position, pair[1]) for position, pair in enumerate(assessed))
+    shown = [item for *_, item in found[offset : offset + limit]]
+    if not needs_reports:
+        known = replace(known, upkeep=store.get_many(tx, person.teams, [_key(item) for item in shown]))
+    clusters = inventory.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
+    rows = [_row(_assess(known, _key(item), unknown=item.id in mute), item, known, clusters) for item in shown]
+    return rows, len(found)
 
 
 def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[str, dict[str, Any]]:
@@ -151,13 +154,14 @@ def assess(
     if not (hosts or guests):
         return {}
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
-    scopes = {item.cluster_pk or item.id for item in hosts} | {item.scope for item in guests}
-    targets = {host_key(item.id) for item in hosts} | {f"{item.kind}:{item.vmid}" for item in guests}
+    keys = {item.id: _key(item) for item in hosts} | {item.id: _key(item) for item in guests}
+    scopes, targets = ({key[part] for key in keys.values()} for part in (0, 1))
     # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
-    known = _known(tx, teams, scopes, targets if len(hosts) + len(guests) <= MAX_KEYS_PER_QUERY else None, {}, now)
-    return {item.id: _assess_host(item, known) for item in hosts} | {
-        item.id: _assess_guest(item, known, unknown=item.id in mute) for item in guests
-    }
+    pending = store.pending(tx, teams, scopes, targets if len(keys) <= store.MAX_KEYS_PER_QUERY else None)
+    known = _known(tx, store.get_many(tx, teams, keys.values()), pending, hosts, now)
+    unknown = {item.id for item in guests if item.id in mute}
+    unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
+    return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
 
 
 def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
@@ -179,16 +183,15 @@ def scanned_by(kept: Upkeep | None, known: Mapping[str, Agent]) -> Agent | None:
 
 def _known(
     tx: Tx,
-    teams: Collection[str],
-    scopes: Collection[str] | None,
-    targets: Collection[str] | None,
-    clusters: Mapping[str, str],
+    kept: Mapping[tuple[str, str], Upkeep],
+    pending: Mapping[tuple[str, str], Pending],
+    read_before: Sequence[Agent],
     now: datetime,
 ) -> _Lookup:
-    kept = store.of_teams(tx, teams, scopes, targets)
-    scanners = agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id})
-    silent = {item.id for item in scanners.values() if item.last_seen is not None and is_silent(item, now)}
-    return _Lookup(kept, store.pending(tx, teams, scopes, targets), clusters, scanners, silent, now, micros(now))
+    scanners = {item.id: item for item in read_before}
+    scanners |= agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
+    silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
+    return _Lookup(kept, pending, scanners, silent, now, micros(now))
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -235,13 +238,14 @@ def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, n
     change.emit(tx, where, [event], micros(now))
 
 
-def _assess_host(agent: Agent, known: _Lookup) -> Assessment:
-    unknown = agent.last_seen is not None and is_silent(agent, known.now)
-    return _assess(known, (agent.cluster_pk or agent.id, host_key(agent.id)), unknown=unknown)
+def _has_fallen_silent(agent: Agent, now: datetime) -> bool:
+    return agent.last_seen is not None and is_silent(agent, now)
 
 
-def _assess_guest(guest: AnyGuest, known: _Lookup, *, unknown: bool) -> Assessment:
-    return _assess(known, (guest.scope, f"{guest.kind}:{guest.vmid}"), unknown=unknown)
+def _key(target: Agent | AnyGuest) -> tuple[str, str]:
+    if isinstance(target, Agent):
+        return target.cluster_pk or target.id, host_key(target.id)
+    return target.scope, f"{target.kind}:{target.vmid}"
 
 
 def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessment:
@@ -261,7 +265,7 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     return Assessment(kept, waits, state, reason)
 
 
-def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup) -> UpkeepRow:
+def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:
     """Return a target as the API shows it."""
     kept, is_host = found.kept, isinstance(target, Agent)
     system = System(**kept.body["system"]) if kept.body.get("system") else None
@@ -273,7 +277,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup) -> UpkeepR
         vmid=None if isinstance(target, Agent) else target.vmid,
         guest_id=None if is_host else target.id,
         agent_id=target.id if is_host else None,
-        cluster_name=known.clusters.get(target.cluster_pk or ""),
+        cluster_name=clusters.get(target.cluster_pk or ""),
         state=found.state,
         why=found.why,
         pending=found.pending,
@@ -309,7 +313,6 @@ def _matches(found: Assessment, wanted: TargetFilter, known: _Lookup) -> bool:
     )
 
 
-def _severity(pair: tuple[Assessment, Agent | AnyGuest]) -> tuple[bool, int, int, str]:
-    found, target = pair
+def _severity(found: Assessment, target: Agent | AnyGuest) -> tuple[bool, int, int, str]:
     name = target.hostname if isinstance(target, Agent) else target.name
     return found.state != "pending", -(found.security or 0), -(found.pending or 0), name

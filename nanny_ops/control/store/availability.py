@@ -11,7 +11,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox_tables import clusters, guests, nodes, reporters
 from nanny_ops.control.store.rollout import IS_OPEN, TARGETS, Target
 from nanny_ops.control.store.rollout_tables import rollout_targets, rollouts
-from nanny_ops.control.store.selection import GuestSummary
+from nanny_ops.control.store.selection import GuestSummary, cached_summaries
 from nanny_ops.control.store.tables import agents, operations
 from nanny_ops.control.store.upkeep import target_key
 
@@ -74,6 +74,8 @@ def hosts(tx: Tx, team_id: str, scope: str) -> list[Host]:
 
 def guests_of(tx: Tx, team_id: str, scope: str) -> list[GuestSummary]:
     """Return the guests of a scope, without templates."""
+    if (cached := cached_summaries(tx, team_id)) is not None:
+        return [guest for guest in cached if guest.scope == scope and guest.gone_at is None and not guest.template]
     found = map(GuestSummary._make, tx.connection.execute(_GUESTS, {"scope": scope}).all())
     return [guest for guest in found if guest.team_id == team_id and not guest.template]
 
@@ -88,8 +90,9 @@ def tags_in_use(tx: Tx, team_id: str) -> tuple[list[tuple[str, str]], list[tuple
     """Return scope and tags of a team's guests, and of its hosts."""
     of_guests = select(guests.c.scope, guests.c.tags).where(guests.c.team_id == team_id, guests.c.tags != "")
     of_hosts = select(_AGENT_SCOPE, agents.c.tags).where(_ACTIVE)
+    cached = cached_summaries(tx, team_id)
     return (
-        [(row[0], row[1]) for row in tx.connection.execute(of_guests).all()],
+        tx.tuples(of_guests) if cached is None else [(guest.scope, guest.tags) for guest in cached],
         [(row[0], row[1]) for row in tx.connection.execute(of_hosts, {"team": team_id}).all()],
     )
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from itertools import starmap
+from operator import attrgetter
 from typing import NamedTuple
 
 from sqlalchemy import or_, select, true
@@ -41,6 +42,24 @@ class GuestSummary(NamedTuple):
     template: bool | None
 
 
+_SUMMARIZE = attrgetter(*GuestSummary._fields)
+
+
+class ListedGuest(NamedTuple):
+    """What names a guest in a list, and says whether it is still reported."""
+
+    id: str
+    team_id: str
+    scope: str
+    cluster_pk: str | None
+    vmid: int
+    kind: str
+    name: str
+    node: str
+    reported_by: str
+    unknown_since: int | None
+
+
 def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
     """Return which agent runs on each node, by scope and the node's name; the most recently seen one."""
     condition = reporters.c.team_id.in_(teams)
@@ -56,6 +75,30 @@ def node_addresses(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]
     return {(row.scope, row.name): row.ip for row in tx.connection.execute(columns)}
 
 
+def listed_guests(tx: Tx, teams: Collection[str]) -> list[ListedGuest]:
+    """Return the teams' guests by VMID, without templates."""
+    chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None) & guests.c.template.is_not(True)
+    query = select(*(guests.c[name] for name in ListedGuest._fields)).where(chosen)
+    return list(map(ListedGuest._make, tx.tuples(query.order_by(guests.c.vmid, guests.c.id))))
+
+
+def all_guests(tx: Tx, teams: Collection[str]) -> list[Guest]:
+    """Return the teams' existing guests by VMID, with bodies; selections and plans then need no query for guests."""
+    query = select(guests).where(guests.c.team_id.in_(teams)).order_by(guests.c.vmid, guests.c.id)
+    found = list(starmap(Guest, tx.connection.execute(query).all()))
+    tx.read_ahead({("guest", guest.scope, guest.vmid): guest for guest in found})
+    tx.read_ahead({("guests", team): [guest for guest in found if guest.team_id == team] for team in teams})
+    return [guest for guest in found if guest.gone_at is None]
+
+
+def cached_summaries(tx: Tx, team_id: str) -> list[GuestSummary] | None:
+    """Return a team's guests by VMID, also those that are gone, if this transaction has read all of them."""
+    if (whole := tx.cached(("guests", team_id))) is not None:
+        return tx.found(("summaries", team_id), lambda: list(map(GuestSummary._make, map(_SUMMARIZE, whole))))
+    summaries: list[GuestSummary] | None = tx.cached(("summaries", team_id))
+    return summaries
+
+
 def guest_summaries(
     tx: Tx, teams: Collection[str], *, gone: bool = False, vmids: Collection[int] = (), tags: Collection[str] = ()
 ) -> list[GuestSummary]:
@@ -63,6 +106,9 @@ def guest_summaries(
 
     ``vmids`` and ``tags`` only save work: guests that have none of them may be left out.
     """
+    if len(teams) == 1 and (cached := cached_summaries(tx, *teams)) is not None:
+        named = set(vmids)
+        return [guest for guest in cached if (gone or guest.gone_at is None) and (not named or guest.vmid in named)]
     columns = [guests.c[name] for name in GuestSummary._fields]
     chosen = guests.c.team_id.in_(teams) & (true() if gone else guests.c.gone_at.is_(None))
     if vmids:
@@ -70,13 +116,24 @@ def guest_summaries(
     if 0 < len(tags) <= FEW_TAGS and all(tag.isascii() and tag.isprintable() for tag in tags):
         chosen &= or_(*(guests.c.tags.icontains(tag, autoescape=True) for tag in tags))
     rows = tx.connection.execute(select(*columns).where(chosen).order_by(guests.c.vmid, guests.c.id))
-    return list(map(GuestSummary._make, rows.all()))
+    found = list(map(GuestSummary._make, rows.all()))
+    if gone and not (vmids or tags):
+        tx.read_ahead({("summaries", team): [guest for guest in found if guest.team_id == team] for team in teams})
+    return found
 
 
-def read_guests_ahead(tx: Tx, scope: str, vmids: Collection[int]) -> None:
-    """Prefetch these guests for ``proxmox.known_guest``."""
-    rows = tx.connection.execute(select(guests).where((guests.c.scope == scope) & guests.c.vmid.in_(vmids))).all()
-    tx.read_ahead({("guest", scope, guest.vmid): guest for guest in starmap(Guest, rows)})
+def get_guests(tx: Tx, places: Collection[tuple[str, int]]) -> dict[tuple[str, int], Guest]:
+    """Return the guests with these scopes and VMIDs; shares its cache with ``proxmox.known_guest``."""
+
+    def read(missing: Collection[tuple[str, int]]) -> dict[tuple[str, int], Guest]:
+        scopes: dict[str, list[int]] = {}
+        for scope, vmid in missing:
+            scopes.setdefault(scope, []).append(vmid)
+        queries = (select(guests).where(guests.c.scope == key, guests.c.vmid.in_(some)) for key, some in scopes.items())
+        rows = (row for query in queries for row in tx.connection.execute(query).all())
+        return {(guest.scope, guest.vmid): guest for guest in starmap(Guest, rows)}
+
+    return tx.found_all("guest", places, read)
 
 
 def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:

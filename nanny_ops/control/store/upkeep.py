@@ -5,11 +5,14 @@ from dataclasses import dataclass, field
 from itertools import starmap
 from typing import Any
 
-from sqlalchemy import ColumnElement, case, delete, func, insert, select, true, update
+from sqlalchemy import ColumnElement, delete, false, func, insert, select, true, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import upkeep
 from nanny_ops.control.store.tables import agents, operations, packages
+
+#: Maximum targets that a query names; beyond that whole clusters are read.
+MAX_KEYS_PER_QUERY = 1_000
 
 
 @dataclass
@@ -58,10 +61,16 @@ def find(tx: Tx, scope: str, target: str) -> Upkeep | None:
     return tx.found(("upkeep", scope, target), lambda: _find(tx, scope, target))
 
 
-def read_ahead(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]) -> None:
-    """Prefetch these scopes and targets for :func:`find`."""
-    known = of_teams(tx, teams, {scope for scope, _ in keys}, {target for _, target in keys})
-    tx.read_ahead({("upkeep", *key): known.get(key) for key in keys})
+def get_many(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]) -> dict[tuple[str, str], Upkeep]:
+    """Return the patch status of those scopes and targets that have one; shares its cache with :func:`find`."""
+
+    def read(missing: Collection[tuple[str, str]]) -> dict[tuple[str, str], Upkeep]:
+        targets = {target for _, target in missing}
+        return of_teams(
+            tx, teams, {scope for scope, _ in missing}, targets if len(missing) <= MAX_KEYS_PER_QUERY else None
+        )
+
+    return tx.found_all("upkeep", keys, read)
 
 
 def _find(tx: Tx, scope: str, target: str) -> Upkeep | None:
@@ -114,6 +123,12 @@ def of_teams(
     return {(row.scope, row.target): row for row in found}
 
 
+def without_reports(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Upkeep]:
+    """Return the patch status in some teams with empty bodies, which take most of the time to read."""
+    columns = select(*(column for column in upkeep.c if column is not upkeep.c.body))
+    return {row[:2]: Upkeep(*row) for row in tx.tuples(columns.where(upkeep.c.team_id.in_(teams)))}
+
+
 def pending(
     tx: Tx, teams: Collection[str], scopes: Collection[str] | None = None, targets: Collection[str] | None = None
 ) -> dict[tuple[str, str], Pending]:
@@ -129,19 +144,15 @@ def pending(
     if targets is not None:
         chosen &= packages.c.target.in_({"host" if name.startswith("host:") else name for name in targets})
     keys = (packages.c.target, packages.c.agent_id)
-    counted = (
-        func.count(),
-        func.sum(case((packages.c.security.is_(True), 1), else_=0)),
-        func.sum(case((packages.c.security.is_(None), 1), else_=0)),
-    )
+    counted = (func.count(), func.count(func.nullif(packages.c.security, false())), func.count(packages.c.security))
     found: dict[tuple[str, str], Pending] = {}
-    for target, agent_id, *counts in tx.connection.execute(select(*keys, *counted).where(chosen).group_by(*keys)).all():
+    for target, agent_id, count, security, decided in tx.tuples(select(*keys, *counted).where(chosen).group_by(*keys)):
         if agent_id not in members:  # revoked
             continue
-        key = (members[agent_id], target_key(agent_id, target))
+        key, counts = (members[agent_id], target_key(agent_id, target)), Pending(count, security, count - decided)
         if (before := found.get(key)) is not None:  # another agent has scanned the guest as well
-            counts = [old + new for old, new in zip(vars(before).values(), counts, strict=True)]
-        found[key] = Pending(*counts)
+            counts = Pending(before.count + count, before.security + security, before.undecided + counts.undecided)
+        found[key] = counts
     return found
 
 

@@ -14,6 +14,7 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store import selection
+from nanny_ops.control.store import upkeep as store
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.package import PackageFilter
@@ -205,3 +206,22 @@ def test_a_page_of_guests_pays_for_its_own_packages_alone(results: Results) -> N
     after = cost_of(results.database, read)
     assert after.queries == before.queries
     assert after.steps < before.steps + 300, "less than a step for each that it need not know"
+
+
+def test_a_page_decodes_only_its_own_reports(results: Results, monkeypatch: pytest.MonkeyPatch) -> None:
+    report = PatchReport(reboot_required=True)
+    results.end(change("a"), report=report)
+    results.end(change("a", True), change("b", None), change("c"), target="lxc:101", report=report)
+    of_teams, decoded = store.of_teams, []
+
+    def counted(*arguments: Any) -> Any:
+        found = of_teams(*arguments)
+        decoded.extend(target for _, target in found)
+        return found
+
+    monkeypatch.setattr(store, "of_teams", counted)
+    [row], total = results.database.read_now(
+        lambda tx: service.page(tx, PERSON, service.TargetFilter(), 1, 0, results.now)
+    )
+    assert (row.name, row.pending, row.security, row.restart_required) == ("web2", 3, None, True)
+    assert (row.cluster_name, total, decoded) == ("lab", 9, ["lxc:101"])

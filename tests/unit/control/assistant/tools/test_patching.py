@@ -2,6 +2,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
+from sqlalchemy import event
 
 from nanny_ops.control.services import rollout_view, schedule_view, window
 from nanny_ops.control.store.tables import packages
@@ -84,3 +85,11 @@ async def test_a_reader_sees_the_plan_but_cannot_carry_it_out(known: Site, right
 def test_members_of_a_service_are_estimated_one_after_the_other(known: Site) -> None:
     figures = known.call("patch_estimate", packages=["openssl"]).figures
     assert figures == {"minutes": 20, "updates": 3, "snapshots": 2, "reboots": 0, "cost": 0.06}
+
+
+def test_an_estimate_reads_guests_and_their_patch_status_once(site: Site) -> None:
+    statements: list[str] = []
+    event.listen(site.database._reading, "before_cursor_execute", lambda *call: statements.append(call[2]))
+    assert site.call("patch_estimate", packages=["openssl"]).rows
+    reads = [text for text in statements if "EXISTS" not in text]  # that one asks who still reports a guest
+    assert [sum(f"FROM {table}" in text for text in reads) for table in ("guests", "upkeep")] == [1, 1]
