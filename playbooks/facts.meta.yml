@@ -1,7 +1,7 @@
 ---
 argument_specs:
   Facts:
-    short_description: Can hosts be reached, which system runs there, and is there room on /
+    short_description: Check that hosts are reachable, and show their system and the free space on /
     options:
       least_free_mb:
         type: int

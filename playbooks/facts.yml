@@ -1,5 +1,5 @@
 ---
-# Looks at hosts and changes nothing: can they be reached, which system is it, is there room on /.
+# Read-only: checks that hosts are reachable, and shows their system and the free space on /.
 - name: Facts
   hosts: all
   gather_facts: false
@@ -12,7 +12,7 @@
       ansible.builtin.command:
         argv: [df, -Pk, /]
       register: measured
-      changed_when: false # it only looks
+      changed_when: false # read-only
       check_mode: false
 
     - name: Show both
@@ -23,7 +23,7 @@
       vars:
         free_mb: "{{ (measured.stdout_lines[-1].split()[3] | int / 1024) | round | int }}"
 
-    - name: Expect room on the root file system
+    - name: Require free space on the root file system
       ansible.builtin.assert:
         that: free_mb | int >= least_free_mb | default(512) | int
         fail_msg: "only {{ free_mb }} MiB are free on /"

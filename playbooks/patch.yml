@@ -1,6 +1,6 @@
 ---
-# Patches one host first, then ever more at once: where there is an agent by an order, elsewhere over Ansible's own
-# connection. Check mode tells what would come.
+# Patches one host first, then growing batches: by an order if the host has an agent, otherwise over Ansible's own
+# connection. Check mode reports what would change.
 #
 #   ansible-playbook playbooks/patch.yml --inventory nanny.yml --limit nanny_upkeep_pending --check --diff
 - name: Patch
@@ -9,7 +9,7 @@
   max_fail_percentage: "{{ patch_max_fail_percentage | default(0) }}"
   gather_facts: false
   tasks:
-    - name: Patch by the agent
+    - name: Patch through the agent
       nanny.ops.operation:
         agent_id: "{{ nanny.agent_id }}"
         vmid: "{{ nanny.vmid | default(omit, true) }}"

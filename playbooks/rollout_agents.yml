@@ -1,18 +1,18 @@
 ---
-# Brings agents to a version: one node first, then ever more at once. A node on which the new version is not heard of in
-# time gets the earlier one back, and the rollout ends there.
+# Rolls out an agent version: one node first, then growing batches. If the new version does not report in time, the
+# node is rolled back and the rollout stops.
 #
 #   ansible-playbook playbooks/rollout_agents.yml --inventory nodes.yml \
 #     --extra-vars rollout_package=dist/nanny-agent_0.2.0_amd64.deb \
 #     --extra-vars rollout_package_before=dist/nanny-agent_0.2.0_amd64.deb
 #
-# A release that the control plane keeps does as well, by its id: rollout_release and rollout_release_before.
+# A release stored on the control plane works too, by its ID: rollout_release and rollout_release_before.
 - name: Bring agents to a version
   hosts:
     - >-
       {{ rollout_hosts | default('agents:new' if 'agents' in groups or 'new' in groups
          else ['nanny_hosts', 'all'] | select('in', groups) | first) }}
-    - "&all" # not the controller, which a pattern may name that the inventory has not
+    - "&all" # excludes the implicit localhost, which a pattern may name
   serial: "{{ rollout_batches | default([1, '10%', '25%']) }}"
   max_fail_percentage: "{{ rollout_max_fail_percentage | default(0) }}"
   gather_facts: false
@@ -35,14 +35,14 @@
       vars:
         rollout_before: "{{ (rollout_package_before | default('') ~ rollout_release_before | default('')) != '' }}"
       block:
-        - name: Install and wait until the control plane hears of it
+        - name: Install and wait for the agent's report
           ansible.builtin.include_role:
             name: nanny.ops.agent
           vars:
             agent_package: "{{ rollout_package | default('') }}"
             agent_wheelhouse: "{{ rollout_archives[rollout_release | default('')] | default('') }}"
       rescue:
-        - name: Go back to the earlier version
+        - name: Roll back to the earlier version
           ansible.builtin.include_role:
             name: nanny.ops.agent
           vars:
@@ -50,9 +50,9 @@
             agent_wheelhouse: "{{ rollout_archives[rollout_release_before | default('')] | default('') }}"
           when: rollout_before
 
-        - name: End the rollout
+        - name: Stop the rollout
           ansible.builtin.fail:
-            msg: "The new version was not heard of from {{ inventory_hostname }}; {{ rollout_end }}."
+            msg: "The new version on {{ inventory_hostname }} did not report; {{ rollout_end }}."
           vars:
             rollout_again: it has the earlier one again
             rollout_nothing: no earlier one was given to go back to

@@ -17,7 +17,7 @@
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
 
-    - name: Create a token where a node has no identity yet
+    - name: Create a token if a node is not enrolled yet
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
         tasks_from: token
@@ -25,8 +25,8 @@
         control_plane_token_hosts: "{{ groups['nodes'] }}"
 
     # Ansible ends a run when all hosts of a play have failed. Nothing is done on this one, so that it never fails, and
-    # the token is ended in any case.
-    - name: Add a host that ends the token
+    # the token is always revoked.
+    - name: Add a host that revokes the token
       ansible.builtin.add_host:
         name: nanny-ops-token
         groups: [site_token]
@@ -51,13 +51,13 @@
         {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')
            if site_plane.control_plane_ca_certificate else '' }}
 
-- name: End of the token
+- name: Token cleanup
   hosts: control_plane:site_token
   gather_facts: false
   vars:
     site_plane: "{{ hostvars[groups['control_plane'] | first] }}"
     control_plane_url: "{{ site_plane.control_plane_address }}"
-    # An authority that everybody trusts leaves no file.
+    # With a public CA there is no file.
     control_plane_ca_file: >-
       {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')
          if site_plane.control_plane_ca_certificate else '' }}

@@ -1,15 +1,15 @@
 ---
 argument_specs:
   Take the agent away:
-    short_description: Remove agents with settings and identity, and end the trust in them
+    short_description: Remove agents with their settings and identity, and revoke them
     options:
       uninstall_hosts:
         type: str
         required: true
-        description: Hosts and groups; "all" means each of the order's limit.
+        description: Hosts and groups; "all" means every host in the order's limit.
       agent_revoke:
         type: bool
-        description: Whether the control plane ends the trust in the identity.
+        description: Whether to revoke the identity on the control plane.
         default: true
 nanny_ops:
   changes: true

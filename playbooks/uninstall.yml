@@ -1,11 +1,11 @@
 ---
-# Takes the agent away from nodes, with settings and identity, and ends the trust in them.
+# Removes the agent from nodes, with its settings and identity, and revokes it.
 #
 #   ansible-playbook playbooks/uninstall.yml --inventory nodes.yml --limit pve3
 - name: Take the agent away
   hosts:
     - "{{ uninstall_hosts | default('all') }}"
-    - "&all" # not the controller, which a pattern may name that the inventory has not
+    - "&all" # excludes the implicit localhost, which a pattern may name
   gather_facts: false
   roles:
     - role: nanny.ops.agent

@@ -1,5 +1,5 @@
 ---
-# The role agent on Debian 12 and 13: from nothing to a healthy agent, through drift and versions, and to nothing.
+# The role agent on Debian 12 and 13: installation, drift, version changes and removal.
 platforms:
   - name: debian12
     image: bookworm
@@ -9,7 +9,7 @@ provisioner:
   inventory:
     host_vars:
       debian12:
-        # A folder of systemd, which Debian has from 13 on: others may have laid something there since, so it stays.
+        # A directory of systemd in Debian 13 and later; it stays, since others may have added files.
         files_expected: ["came: /etc/credstore"]
     group_vars:
       all:

@@ -6,5 +6,5 @@
     - name: Build two versions
       ansible.builtin.include_tasks: ../shared/tasks/agent_package.yml
 
-    - name: Take down what is there before
+    - name: Record all files before the run
       ansible.builtin.include_tasks: ../shared/tasks/remember_files.yml

@@ -1,9 +1,9 @@
 ---
-- name: Verify that each machine is enrolled as told
+- name: Verify that each machine is enrolled as configured
   hosts: all
   gather_facts: false
   tasks:
-    - name: Look at the last run
+    - name: Read the last run's summary
       ansible.builtin.include_tasks: ../shared/tasks/told.yml
 
     - name: Expect no change, by at most 25 tasks
@@ -14,14 +14,14 @@
         fail_msg: "{{ played | to_json }}"
         quiet: true
 
-    - name: Ask the control plane
+    - name: Query the control plane
       ansible.builtin.include_tasks: tasks/identity.yml
 
-    - name: Keep its name
+    - name: Save its ID
       ansible.builtin.set_fact:
         identity_before: "{{ identity }}"
 
-    - name: Read what was laid
+    - name: Read the installed files
       ansible.builtin.command:
         argv: [sh, -c, "{{ item }}"]
       loop:
@@ -29,29 +29,29 @@
         - grep targets /etc/nanny-ops/policy.toml
         - stat --format=%a /etc/credstore/nanny-agent.pve-token
       register: laid
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Expect it
+    - name: Check the result
       ansible.builtin.assert:
         that: laid.results | map(attribute='stdout') | list == expected
         quiet: true
       vars:
         expected: ["nanny-agent {{ version_before }}", 'targets = ["host", 101]', "600"]
 
-- name: Verify that drift is mended, and told to be exactly that
+- name: Verify that drift is repaired and reported exactly
   hosts: all
   gather_facts: false
   tasks:
-    - name: Change behind the role's back
+    - name: Change files outside the role
       ansible.builtin.shell: |
         set -e
         echo 'modes = []' >/etc/nanny-ops/policy.toml
         chmod 644 /etc/credstore/nanny-agent.pve-token
         systemctl disable --quiet nanny-agent
         echo >>/opt/nanny-agent/lib/python3/site-packages/nanny_ops/__init__.py
-      changed_when: true # that is the point
+      changed_when: true # the change under test
 
-    - name: Play the role again
+    - name: Run the role again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
@@ -65,22 +65,22 @@
       vars:
         expected:
           - Install the package
-          - Write what the owner allows and trusts
-          - Write the token of Proxmox VE that may look
+          - Write the policy and the trusted keys
+          - Write the read-only Proxmox VE token
           - Start the agent
           - Restart the agent
 
-- name: Verify that a version comes and goes
+- name: Verify upgrade and downgrade
   hosts: all
   gather_facts: false
   tasks:
-    - name: Play another version, and the first again
+    - name: Install another version, then the first again
       ansible.builtin.include_tasks: tasks/version.yml
       loop: ["{{ version_after }}", "{{ version_before }}"]
       loop_control:
         loop_var: version
 
-    - name: Ask the control plane
+    - name: Query the control plane
       ansible.builtin.include_tasks: tasks/identity.yml
 
     - name: Expect the same identity
@@ -92,15 +92,15 @@
   hosts: all
   gather_facts: false
   tasks:
-    - name: Play the removal
+    - name: Run the removal
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/../../playbooks/uninstall.yml"
 
-    - name: Compare with what was there before
+    - name: Compare with the recorded files
       ansible.builtin.include_tasks: ../shared/tasks/compare_files.yml
 
-    - name: Play it again
+    - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/../../playbooks/uninstall.yml"
@@ -111,7 +111,7 @@
         fail_msg: "{{ played.changed[inventory_hostname] | to_json }}"
         quiet: true
 
-    - name: Ask the control plane for it
+    - name: Get the agent from the control plane
       nanny.ops.agent_info:
         url: "{{ yard_access.url }}"
         token: "{{ yard_access.token }}"
@@ -119,7 +119,7 @@
       delegate_to: localhost
       register: known
 
-    - name: Expect that it is trusted no more
+    - name: Expect that it is revoked
       ansible.builtin.assert:
         that: own | map(attribute='status') | list == ['revoked']
         fail_msg: "{{ known.agents | to_json }}"

@@ -1,5 +1,5 @@
 ---
-# A cluster of three nodes, brought to work and patched by one playbook, also while one of them has lost its power.
+# A cluster of three nodes, set up and patched by one playbook, also while one of them has lost its power.
 platforms:
   - name: plane
     image: trixie
@@ -20,7 +20,7 @@ provisioner:
   inventory:
     group_vars:
       all:
-        # The control plane is one of the machines; of Proxmox VE this release is on those with lab: true.
+        # The control plane is one of the machines; those with lab: true simulate this release of Proxmox VE.
         yard_control_plane: false
         yard_proxmox: "9.2"
         site_ca_file: "{{ molecule_ephemeral_directory }}/ca.pem"
@@ -37,5 +37,5 @@ provisioner:
         proxmox_access_api_user: "{{ yard.proxmox.user }}"
         proxmox_access_api_token_id: "{{ yard.proxmox.token_id }}"
         proxmox_access_api_token_secret: "{{ lookup('ansible.builtin.file', yard.proxmox.secret_file) }}"
-        # Which container is on which node; 201 is a machine of figures.
+        # Which container is on which node; 201 is a simulated virtual machine.
         containers: {pve1: 101, pve2: 102, pve3: 103}

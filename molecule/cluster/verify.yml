@@ -1,16 +1,16 @@
 ---
-- name: Verify that all are there
+- name: Verify that all nodes report
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Make a token for who patches
+    - name: Create a token for patching
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
         tasks_from: token
       vars:
         control_plane_token_scopes: [read, patch]
 
-    - name: Keep how modules reach the control plane
+    - name: Save the connection options for modules
       ansible.builtin.set_fact:
         operator:
           url: "https://{{ yard.machines.plane.address }}:8443"
@@ -18,7 +18,7 @@
           ca_file: "{{ site_ca_file }}"
       no_log: true
 
-    - name: Look for the agents
+    - name: List the agents
       nanny.ops.agent_info:
         url: "{{ operator.url }}"
         token: "{{ operator.token }}"
@@ -34,28 +34,28 @@
         fail_msg: "{{ known.agents | to_json }}"
         quiet: true
 
-    - name: Wait until one cluster with all its nodes is told
+    - name: Wait until one cluster is reported with all its nodes
       ansible.builtin.include_tasks: tasks/ask.yml
       vars:
         path: /api/proxmox/nodes
         wanted: "{{ told['items'] | default([]) | map(attribute='status') | list == ['online', 'online', 'online'] }}"
 
-    - name: Look who speaks for the cluster
+    - name: Find the agent that reports the cluster
       ansible.builtin.include_tasks: tasks/ask.yml
       vars:
         path: /api/proxmox/clusters
         wanted: "{{ told['items'] | default([]) | map(attribute='agent_hostname') | select | length == 1 }}"
 
-    # One that does not: what the speaker has told counts for eleven minutes after its last word.
-    - name: Choose the node that is to lose its power
+    # Not the reporting node: its data stays valid for eleven minutes after its last report.
+    - name: Choose the node to power off
       ansible.builtin.set_fact:
         dead: "{{ ['pve2', 'pve3'] | difference(asked.json['items'] | map(attribute='agent_hostname')) | first }}"
 
-- name: Verify that access is what was asked for
+- name: Verify the configured access
   hosts: proxmox
   gather_facts: false
   tasks:
-    - name: Read what the tokens may
+    - name: Read the permissions of the tokens
       ansible.builtin.command:
         argv: [pvesh, get, /access/permissions, --output-format, json, --userid, "{{ who }}"]
       loop:
@@ -68,9 +68,9 @@
       vars:
         who: "{{ item.user }}!node-{{ inventory_hostname }}"
       register: held
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Expect just that, and nothing on users
+    - name: Expect exactly these, and none on users
       ansible.builtin.assert:
         that:
           - paths | sort == ['/', '/nodes', '/pool', '/storage', '/vms']
@@ -83,20 +83,20 @@
       loop_control:
         label: "{{ item.item.user }}"
 
-    - name: Change the role behind the playbook's back
+    - name: Change the role outside the playbook
       ansible.builtin.command:
         argv: [pvesh, set, /access/roles/NannyLook, --privs, "VM.Audit,Sys.Modify"]
       run_once: true
-      changed_when: true # that is the point
+      changed_when: true # the change under test
 
-    - name: Play it again
+    - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
 
     - name: Expect the drift and nothing else
       ansible.builtin.assert:
-        that: played.changed.values() | flatten == ["Have roles, user, token and grants as they should be"]
+        that: played.changed.values() | flatten == ["Configure roles, user, token and grants"]
         fail_msg: "{{ played.changed | to_json }}"
         quiet: true
 
@@ -111,16 +111,16 @@
       token: "{{ operator.token }}"
       ca_file: "{{ operator.ca_file }}"
   tasks:
-    - name: Have an inventory of what the control plane knows
+    - name: Write an inventory of the control plane's hosts
       ansible.builtin.copy:
         content: "plugin: nanny.ops.fleet\nconnection: none\n"
         dest: "{{ molecule_ephemeral_directory }}/nanny.yml"
         mode: "0600"
       delegate_to: localhost
       run_once: true
-      changed_when: false # a note of the test
+      changed_when: false # a test file
 
-    - name: Ask what a patch of one package would change in each
+    - name: Dry-run a patch of one package in each container
       ansible.builtin.include_tasks:
         file: ../shared/tasks/play.yml
         apply: &as_operator
@@ -133,13 +133,13 @@
         play_options: [--check, --inventory, "{{ molecule_ephemeral_directory }}/nanny.yml"]
         play_vars: {patch_hosts: nanny_lxc, patch_only: [nanny-demo-tls]}
 
-    - name: Expect that all would be changed, and that none is
+    - name: Expect changes to be reported but not applied
       ansible.builtin.include_tasks: tasks/versions.yml
 
     - name: Expect the first version
       ansible.builtin.assert:
         that:
-          - played.changed.values() | flatten == ["Patch by the agent"] * 3
+          - played.changed.values() | flatten == ["Patch through the agent"] * 3
           - versions['nanny-demo-tls'] == '3.0.1-1'
           - upgrades == 0
         fail_msg: "{{ versions | to_json }} {{ upgrades }} {{ played | to_json }}"
@@ -153,20 +153,20 @@
         <<: *patch
         play_options: [--inventory, "{{ molecule_ephemeral_directory }}/nanny.yml"]
 
-    - name: Look into the container
+    - name: Read the container's versions
       ansible.builtin.include_tasks: tasks/versions.yml
 
-    - name: Expect that one and no other
+    - name: Expect only that package to change
       ansible.builtin.assert:
         that:
-          - played.changed.values() | flatten == ["Patch by the agent"] * 3
+          - played.changed.values() | flatten == ["Patch through the agent"] * 3
           - versions['nanny-demo-tls'] == '3.0.1-1+deb12u1'
           - versions['nanny-demo-lib'] == '2.4-1'
           - upgrades == 1
         fail_msg: "{{ versions | to_json }} {{ upgrades }} {{ played | to_json }}"
         quiet: true
 
-- name: Verify that the others go on when a node has lost its power
+- name: Verify that other nodes continue when one loses power
   hosts: proxmox
   gather_facts: false
   vars:
@@ -185,7 +185,7 @@
       register: interrupted
       when: inventory_hostname == dead
 
-    - name: Wait until the script has done its work
+    - name: Wait until the script has finished
       ansible.builtin.command:
         argv:
           - pct
@@ -200,7 +200,7 @@
       until: done.stdout == '2.5-1 installed'
       retries: 60
       delay: 1
-      changed_when: false # only looks
+      changed_when: false # read-only
       when: inventory_hostname == dead
 
     - name: Cut the power of that node
@@ -209,7 +209,7 @@
         power_machine: "{{ dead }}"
         power_state: cut
 
-    - name: Order what the node cannot do now
+    - name: Place an order for the offline node
       nanny.ops.operation:
         hostname: "{{ dead }}"
         vmid: "{{ containers[dead] }}"
@@ -227,11 +227,11 @@
       register: patched
       when: inventory_hostname != dead
 
-    - name: Look into the containers of the others
+    - name: Read the versions in the other containers
       ansible.builtin.include_tasks: tasks/versions.yml
       when: inventory_hostname != dead
 
-    - name: Expect all of it there, each once
+    - name: Expect each package to be upgraded once
       ansible.builtin.assert:
         that:
           - patched.changed
@@ -242,20 +242,20 @@
         quiet: true
       when: inventory_hostname != dead
 
-    - name: Expect that the dead node is told as that
+    - name: Expect that the node is reported as offline
       ansible.builtin.include_tasks: tasks/ask.yml
       vars:
         path: "/api/proxmox/nodes?name={{ dead }}"
         wanted: "{{ told['items'] | default([]) | map(attribute='status') | list == ['offline'] }}"
       run_once: true # noqa: run-once[task] - one answer is enough
 
-    - name: Give the node its power back
+    - name: Power the node on
       ansible.builtin.include_tasks: ../shared/tasks/power.yml
       vars:
         power_machine: "{{ dead }}"
         power_state: boot
 
-    - name: Wait for the end of what was under way and of what waited
+    - name: Wait for the interrupted and the queued order
       nanny.ops.operation_info:
         operation_id: "{{ item }}"
       delegate_to: localhost
@@ -266,14 +266,14 @@
       loop: ["{{ hostvars[dead].interrupted.operation.id }}", "{{ waiting.operation.id }}"]
       run_once: true # noqa: run-once[task] - there are two orders, whatever the number of nodes
 
-    - name: Expect that both ended well
+    - name: Expect that both succeeded
       ansible.builtin.assert:
         that: ended.results | map(attribute='operations') | flatten | map(attribute='status') | unique == ['completed']
         fail_msg: "{{ ended.results | map(attribute='operations') | flatten | to_json }}"
         quiet: true
       run_once: true # noqa: run-once[task] - there are two orders, whatever the number of nodes
 
-    - name: Look into all containers
+    - name: Read the versions in all containers
       ansible.builtin.include_tasks: tasks/versions.yml
 
     - name: Expect that nothing was done twice
@@ -285,14 +285,14 @@
         fail_msg: "{{ versions | to_json }} {{ upgrades }}"
         quiet: true
 
-    - name: Wait until the cluster is whole
+    - name: Wait until all nodes are online
       ansible.builtin.include_tasks: tasks/ask.yml
       vars:
         path: /api/proxmox/nodes
         wanted: "{{ told['items'] | default([]) | map(attribute='status') | list == ['online', 'online', 'online'] }}"
       run_once: true # noqa: run-once[task] - one answer is enough
 
-    - name: Play the site once more
+    - name: Run site.yml again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"

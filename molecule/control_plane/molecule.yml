@@ -1,6 +1,6 @@
 ---
-# The role control_plane on Debian 12 (SQLite, own authority) and 13 (PostgreSQL, given certificate): from nothing to a
-# control plane that serves, through drift, a backup and its return, an upgrade and a proxy, and to nothing.
+# The role control_plane on Debian 12 (SQLite, own CA) and 13 (PostgreSQL, given certificate): installation, drift,
+# backup and restore, an upgrade, a proxy, and removal.
 platforms:
   - name: debian12
     image: bookworm
@@ -24,17 +24,17 @@ provisioner:
         control_plane_settings: {backup_keep: 3, log_format: json}
         control_plane_ca_file: "{{ molecule_ephemeral_directory }}/{{ inventory_hostname }}-ca.pem"
         files_without: [/var/lib/postgresql, /var/log/postgresql, /var/log/nginx, /var/lib/nginx]
-        # Systemd's own folder, which Debian makes when the first file of its kind comes.
+        # Systemd's own folder, which Debian creates with the first file of its kind.
         files_expected: ["came: /etc/sysusers.d"]
-        # What is changed by hand, and the tasks that mend it.
+        # Manual changes, and the tasks that repair them.
         drift:
           - nanny-ops certificate make --name drift.example.com
         drift_mended:
           - Run the installer
-          - Make or renew authority and certificate
+          - Create or renew the CA and the certificate
           - Write the settings
           - Restart the control plane
-          - Have backups made and the certificate renewed
+          - Enable the timers for backups and certificate renewal
         data: [/var/lib/nanny-ops/nanny-ops.db]
     host_vars:
       debian13:
@@ -48,13 +48,13 @@ provisioner:
           - cp /etc/nanny-ops/tls/cert.pem /etc/nanny-ops/tls/ca-key.pem
         drift_mended:
           - Run the installer
-          - Take away an authority of its own, which would replace the certificate
-          - Let only the control plane read it
+          - Remove the local CA, which would replace the certificate
+          - Restrict the key to the control plane
           - Write the settings
           - Restart the control plane
-          - Have backups made and the certificate renewed
+          - Enable the timers for backups and certificate renewal
         data: []
-        # Debian's mirror, for this machine that has no other network: by the connection of whoever plays the role.
+        # Debian's mirror, for this machine that has no other network: forwarded over Ansible's connection.
         mirror: "{{ lookup('ansible.builtin.file', molecule_ephemeral_directory ~ '/mirror.json') | from_json }}"
         ansible_ssh_extra_args: >-
           -R 127.0.0.1:{{ mirror.port }}:{{ mirror.host }}:{{ mirror.port }}

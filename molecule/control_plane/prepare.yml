@@ -19,7 +19,7 @@
         creates: "{{ wheelhouses }}/nanny-ops-{{ item }}.tar"
       loop: ["{{ version_before }}", "{{ version_after }}"]
 
-    - name: Make a certificate to give
+    - name: Create a certificate to supply
       ansible.builtin.command:
         argv:
           - "{{ ansible_playbook_python | dirname }}/nanny-ops"
@@ -31,16 +31,16 @@
           - --name=127.0.0.1
         creates: "{{ given }}/cert.pem"
 
-    - name: Look where Debian's packages come from
+    - name: Find the Debian mirror
       ansible.builtin.command:
         argv: ["{{ ansible_playbook_python }}", "{{ molecule_scenario_directory }}/files/mirror.py", trixie]
         chdir: "{{ source }}"
       environment:
         PYTHONPATH: "{{ source }}"
       register: mirror_found
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Keep it
+    - name: Save the result
       ansible.builtin.copy:
         content: "{{ mirror_found.stdout }}"
         dest: "{{ molecule_ephemeral_directory }}/mirror.json"
@@ -50,19 +50,19 @@
   hosts: debian13
   gather_facts: false
   tasks:
-    - name: Lead to Debian's mirror
+    - name: Forward connections to the Debian mirror
       ansible.builtin.shell: |
         set -e
         echo '127.0.0.1 {{ mirror.host }}' >>/etc/hosts
         echo 'deb {{ mirror.url }} trixie main' >/etc/apt/sources.list
       changed_when: true # it is new
 
-    - name: Have the role install PostgreSQL and make what it makes in it
+    - name: Install PostgreSQL and create the database with the role
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
         tasks_from: postgresql
 
-    - name: Have the role drop that again
+    - name: Drop the database with the role
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
         tasks_from: postgresql_purged
@@ -72,27 +72,27 @@
         name: nginx
         install_recommends: false
 
-    # It listens on port 80, where this machine finds the way to Debian's mirror.
-    - name: Take away the site that comes with it
+    # It listens on port 80, which this machine uses to reach Debian's mirror.
+    - name: Remove the proxy's default site
       ansible.builtin.file:
         path: /etc/nginx/sites-enabled/default
         state: absent
 
-    - name: Leave its port to the scenario
+    - name: Free its port for the scenario
       ansible.builtin.systemd_service:
         name: nginx.service
         state: stopped
         enabled: false
 
-- name: Prepare all
+- name: Prepare all machines
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Try what the role would do
+    - name: Run the role in check mode
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
         play_options: [--check, --diff]
 
-    - name: Take down what is there before
+    - name: Record all files before the run
       ansible.builtin.include_tasks: ../shared/tasks/remember_files.yml

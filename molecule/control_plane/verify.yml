@@ -1,18 +1,18 @@
 ---
-- name: Verify that it serves
+- name: Verify that the control plane responds
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Make a token
+    - name: Create a token
       ansible.builtin.include_tasks: tasks/token.yml
 
-    - name: Ask it
+    - name: Send a request
       ansible.builtin.include_tasks: tasks/serves.yml
       vars:
         url: "https://{{ ansible_host }}:8443"
         ca_file: "{{ control_plane_ca_file }}"
 
-    - name: Read how it stands
+    - name: Read its state
       ansible.builtin.command:
         argv: [sh, -c, "{{ item }}"]
       loop:
@@ -20,9 +20,9 @@
         - stat --format='%a %U %G' /etc/nanny-ops/tls/key.pem /var/lib/nanny-ops /var/backups/nanny-ops
         - systemctl is-enabled nanny-ops.service nanny-ops-backup.timer
       register: stood
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Expect it
+    - name: Check the result
       ansible.builtin.assert:
         that:
           - stood.results[0].stdout == version_before
@@ -32,31 +32,31 @@
         quiet: true
       vars: {owned: 700 nanny-ops nanny-ops}
 
-- name: Verify that nobody sees a secret
+- name: Verify that no secret is exposed
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Look for the token on this host
+    - name: Search this host for the token
       ansible.builtin.command:
         argv: [grep, --recursive, --files-with-matches, --fixed-strings, --regexp=nop_, "{{ place }}"]
       vars: {place: "{{ molecule_ephemeral_directory }}"}
       delegate_to: localhost
       register: searched
-      changed_when: false # only looks
+      changed_when: false # read-only
       failed_when: searched.rc == 0 # where it was found
 
-- name: Verify that wrong settings are refused before anything is done
+- name: Verify that invalid settings are refused before any change
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Play the role with a setting that there is not
+    - name: Run the role with an unknown setting
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
         play_vars: {control_plane_settings: {prot: 1}}
         play_fails: true
 
-    - name: Expect that it is named
+    - name: Expect an error that names it
       ansible.builtin.assert:
         that:
           - "'prot' in played.failed[0].message"
@@ -64,11 +64,11 @@
         fail_msg: "{{ played | to_json }}"
         quiet: true
 
-- name: Verify that drift is mended, and told to be exactly that
+- name: Verify that drift is repaired and reported exactly
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Change behind the role's back
+    - name: Change files outside the role
       ansible.builtin.command:
         argv: [sh, -c, "{{ item }}"]
       loop: "{{ drift + everywhere }}"
@@ -78,9 +78,9 @@
           - echo >>/etc/systemd/system/nanny-ops.service
           - echo >>"$(echo /opt/nanny-ops/current/lib/python3.*/site-packages/nanny_ops/__init__.py)"
           - systemctl disable --quiet --now nanny-ops-backup.timer
-      changed_when: true # that is the point
+      changed_when: true # the change under test
 
-    - name: Play the role again
+    - name: Run the role again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
@@ -91,7 +91,7 @@
         fail_msg: "{{ played.changed[inventory_hostname] | to_json }}"
         quiet: true
 
-    - name: Try it once more
+    - name: Run the role once more
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
@@ -105,24 +105,24 @@
         fail_msg: "{{ played | to_json }}"
         quiet: true
 
-- name: Verify that a backup brings back what was there
+- name: Verify backup and restore
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Make an account before it
+    - name: Create an account before the backup
       ansible.builtin.include_tasks: tasks/add_person.yml
       vars: {email: before@example.com}
 
-    - name: Make a backup as the timer does
+    - name: Run the timer's backup
       ansible.builtin.systemd_service:
         name: nanny-ops-backup.service
         state: started
 
-    - name: Make an account after it
+    - name: Create an account after the backup
       ansible.builtin.include_tasks: tasks/add_person.yml
       vars: {email: after@example.com}
 
-    - name: Lose keys and database, and restore
+    - name: Delete keys and database, and restore them
       ansible.builtin.command:
         argv: [sh, -c, "{{ item }}"]
       loop:
@@ -130,52 +130,52 @@
         - rm -f /var/lib/nanny-ops/*.key {{ data | join(' ') }}
         - nanny-ops-admin db restore --force "$(ls /var/backups/nanny-ops/*.tar.gz | tail -n 1)"
         - systemctl start nanny-ops.service
-      changed_when: true # that is the point
+      changed_when: true # the change under test
 
-    - name: Ask who may sign in
+    - name: List the accounts
       ansible.builtin.include_tasks: tasks/people.yml
       vars: {people: [admin@example.com, before@example.com]}
 
-    - name: Wait until it serves
+    - name: Wait until the control plane responds
       ansible.builtin.wait_for:
         host: "{{ ansible_host }}"
         port: 8443
         timeout: 120
 
-    - name: Ask it with the token of before
+    - name: Send a request with the earlier token
       ansible.builtin.include_tasks: tasks/serves.yml
       vars:
         url: "https://{{ ansible_host }}:8443"
         ca_file: "{{ control_plane_ca_file }}"
 
-- name: Verify that an upgrade makes a backup and keeps what there is
+- name: Verify that an upgrade makes a backup and keeps the data
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Look at backups
+    - name: List the backups
       ansible.builtin.find:
         paths: /var/backups/nanny-ops
       register: backups_before
 
-    - name: Play another version
+    - name: Install another version
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
         play_vars: {control_plane_wheelhouse: "{{ wheelhouses }}/nanny-ops-{{ version_after }}.tar"}
 
-    - name: Look at backups
+    - name: List the backups
       ansible.builtin.find:
         paths: /var/backups/nanny-ops
       register: backups_after
 
-    - name: Ask which one runs
+    - name: Get the running version
       ansible.builtin.uri:
         url: "https://{{ ansible_host }}:8443/openapi.json"
         ca_path: "{{ control_plane_ca_file }}"
       delegate_to: localhost
       register: document
 
-    - name: Expect the new one and a backup more
+    - name: Expect the new version and one more backup
       ansible.builtin.assert:
         that:
           - document.json.info.version == version_after
@@ -183,11 +183,11 @@
         fail_msg: "{{ document.json.info }} {{ backups_before.matched }} {{ backups_after.matched }}"
         quiet: true
 
-    - name: Ask who may sign in
+    - name: List the accounts
       ansible.builtin.include_tasks: tasks/people.yml
       vars: {people: [admin@example.com, before@example.com]}
 
-- name: Verify that it serves behind the example of nginx
+- name: Verify the example configuration for nginx
   hosts: debian13
   gather_facts: false
   vars:
@@ -205,13 +205,13 @@
         example: >-
           {{ lookup('ansible.builtin.file', molecule_scenario_directory ~ '/../../packaging/control/nginx.conf') }}
 
-    - name: Make a folder for its certificate
+    - name: Create a directory for its certificate
       ansible.builtin.file:
         path: /etc/ssl/nanny-ops
         state: directory
         mode: "0700"
 
-    - name: Bring its certificate
+    - name: Copy its certificate
       ansible.builtin.copy:
         src: "{{ given }}/{{ item.file }}"
         dest: "/etc/ssl/nanny-ops/{{ item.as }}"
@@ -220,12 +220,12 @@
         - {file: cert.pem, as: fullchain.pem}
         - {file: key.pem, as: key.pem}
 
-    - name: Let nginx judge the example
+    - name: Validate the example with nginx
       ansible.builtin.command:
         argv: [nginx, -t]
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Let the proxy end TLS
+    - name: Let the proxy terminate TLS
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
@@ -237,13 +237,13 @@
         name: nginx.service
         state: started
 
-    - name: Ask through it
+    - name: Send a request through the proxy
       ansible.builtin.include_tasks: tasks/serves.yml
       vars:
         url: "https://{{ ansible_host }}"
         ca_file: "{{ given }}/ca.pem"
 
-    - name: Take the example away
+    - name: Remove the example
       ansible.builtin.shell: |
         set -e
         systemctl stop nginx.service
@@ -254,16 +254,16 @@
   hosts: control_plane
   gather_facts: false
   tasks:
-    - name: Play the removal
+    - name: Run the removal
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
         play_vars: {control_plane_state: purged}
 
-    - name: Compare with what was there before
+    - name: Compare with the recorded files
       ansible.builtin.include_tasks: ../shared/tasks/compare_files.yml
 
-    - name: Play it again
+    - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"

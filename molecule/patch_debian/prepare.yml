@@ -3,7 +3,7 @@
   hosts: debian13
   gather_facts: false
   tasks:
-    - name: Fetch what reaches into containers
+    - name: Fetch the connection plugin for containers
       ansible.builtin.include_tasks: tasks/fetch_collection.yml
       args:
         apply:
@@ -19,43 +19,43 @@
       ansible.builtin.include_tasks: tasks/start_container.yml
       when: inventory_hostname == "debian13"
 
-    - name: Let an administrator hold a package
+    - name: Hold a package as an administrator
       ansible.builtin.command:
         argv: [apt-mark, hold, nanny-demo-tls]
       changed_when: true # each machine is new
       when: inventory_hostname == "debian13"
 
-    - name: Take down all files
+    - name: Record all files
       ansible.builtin.include_tasks: ../shared/tasks/remember_files.yml
 
 - name: Dry run
   hosts: debian12
   gather_facts: false
   tasks:
-    - name: Play it
+    - name: Run the playbook
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/converge.yml"
         play_options: [--check, --diff]
 
-    - name: Expect that it tells of changes everywhere
+    - name: Expect changes on every host
       ansible.builtin.assert:
         that: "played.changed == {'debian12': ['Patch'], 'debian13': ['Patch'], 'ct101': ['Patch']}"
         fail_msg: "{{ played | to_json }}"
         quiet: true
 
-- name: Nothing was changed by that
+- name: Verify that the dry run changed nothing
   hosts: all:!containers
   gather_facts: false
   tasks:
     - name: Compare all files
       ansible.builtin.include_tasks: ../shared/tasks/compare_files.yml
 
-    - name: Ask the container for its packages
+    - name: List the container's packages
       ansible.builtin.command:
         argv: [pct, exec, "101", --, dpkg-query, --show, "--showformat=${Version} ", "nanny-demo-*"]
       register: inside
-      changed_when: false # only looks
+      changed_when: false # read-only
       when: inventory_hostname == "debian13"
 
     - name: Expect the first versions

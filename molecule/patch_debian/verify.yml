@@ -1,14 +1,14 @@
 ---
-- name: Verify what the first run brought
+- name: Verify the result of the first run
   hosts: all
   gather_facts: false
   tasks:
-    - name: Ask for packages
+    - name: List the packages
       ansible.builtin.raw: dpkg-query --show --showformat='${Version} ' 'nanny-demo-*'
       register: installed
-      changed_when: false # only looks
+      changed_when: false # read-only
 
-    - name: Expect all but what is held
+    - name: Expect all upgrades except held ones
       ansible.builtin.assert:
         that: installed.stdout == expected[inventory_hostname]
         fail_msg: "{{ installed.stdout }}"
@@ -19,19 +19,19 @@
           debian13: "1.1-1 2.5-1 3.0.1-1 1.1-1 "
           ct101: "1.1-1 2.5-1 3.0.1-1+deb12u1 1.1-1 "
 
-    - name: Look what the runs have left
+    - name: Check for leftover files
       ansible.builtin.raw: ls -d /var/tmp/nanny-*
       register: left
-      changed_when: false # only looks
+      changed_when: false # read-only
       failed_when: left.rc == 0
 
-- name: Verify that what is held is told, and comes when it is not held any more
+- name: Verify that a held package is reported, and upgraded after its release
   hosts: debian12
   gather_facts: false
   vars:
     case_target: "{{ inventory_hostname }}"
   tasks:
-    - name: Play with the hold of the inventory
+    - name: Run with the inventory's hold
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_outcome: nothing_to_do
@@ -44,13 +44,13 @@
         fail_msg: "{{ told.report.left | to_json }}"
         quiet: true
 
-    - name: Play without it, for security alone
+    - name: Run without the hold, security updates only
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars: {patch_holds: [], patch_security_only: true}
         case_outcome: nothing_to_do
 
-    - name: Play without it, for a package
+    - name: Run without the hold, for one package
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars: {patch_holds: [], patch_only: [nanny-demo-web]}
@@ -63,46 +63,46 @@
         fail_msg: "{{ told.package_list | to_json }}"
         quiet: true
 
-    - name: Play on the node where an administrator holds one
+    - name: Run on the node with an administrator's hold
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_target: debian13
         case_outcome: nothing_to_do
 
-    - name: Expect that it is told as held
+    - name: Expect that it is reported as held
       ansible.builtin.assert:
         that: told.report.left | map(attribute='why') == ['held']
         fail_msg: "{{ told.report.left | to_json }}"
         quiet: true
 
-- name: Verify that trouble has its name
+- name: Verify that each failure has its own outcome
   hosts: debian12
   gather_facts: false
   vars:
     case_target: "{{ inventory_hostname }}"
   tasks:
-    - name: Add a repository that is not there
+    - name: Add a repository that does not exist
       ansible.builtin.copy:
         content: "deb [trusted=yes] file:/srv/nowhere stable main\n"
         dest: /etc/apt/sources.list.d/dead.list
         mode: "0644"
 
-    - name: Play with a part of the repositories
+    - name: Run with some repositories unreachable
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_outcome: partial
         case_reason: file:/srv/nowhere
 
-    - name: Play where a part is enough
+    - name: Run and accept a partial result
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars: {patch_accept: [partial]}
         case_outcome: partial
 
-    - name: Play with none of them
+    - name: Run with all repositories unreachable
       ansible.builtin.include_tasks: tasks/broken_repository.yml
 
-    - name: Take the repository away
+    - name: Remove the repository
       ansible.builtin.file:
         path: /etc/apt/sources.list.d/dead.list
         state: absent
@@ -119,21 +119,21 @@
             with open("/var/lib/dpkg/lock-frontend", "w") as held:
                 fcntl.lockf(held, fcntl.LOCK_EX)
                 time.sleep(600)
-      changed_when: true # a trouble of the test
+      changed_when: true # an injected fault
 
-    - name: Play against it
+    - name: Run while the lock is held
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars: {patch_lock_timeout_seconds: 3}
         case_outcome: blocked
         case_reason: python3
 
-    - name: Let it go
+    - name: Release the lock
       ansible.builtin.systemd_service:
         name: hold-lock
         state: stopped
 
-    - name: Play a script that does not end
+    - name: Run a script that never ends
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars:
@@ -141,34 +141,34 @@
           patch_timeout_seconds: 3
         case_outcome: timed_out
 
-    - name: Look for its processes
+    - name: Check for its processes
       ansible.builtin.command:
         argv: [pgrep, --full, sleep 4242]
       register: running
-      changed_when: false # only looks
+      changed_when: false # read-only
       failed_when: running.rc != 1
 
-- name: Verify that runs do not meet, and that one outlives its connection
+- name: Verify that runs exclude each other and survive a lost connection
   hosts: debian12
   gather_facts: false
   vars:
     case_target: "{{ inventory_hostname }}"
   tasks:
-    - name: Play a slow script beside this
+    - name: Run a slow script in the background
       ansible.builtin.include_tasks: tasks/beside.yml
 
-    - name: Play a second one
+    - name: Start a second run
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_outcome: blocked
         case_reason: Another patch run
 
-    - name: Cut all connections in a moment
+    - name: Drop all connections shortly
       ansible.builtin.command:
         argv: [systemd-run, --on-active=1, --quiet, pkill, --signal=KILL, --full, "^sshd.*notty"]
-      changed_when: true # a trouble of the test
+      changed_when: true # an injected fault
 
-    - name: Come back
+    - name: Reconnect
       ansible.builtin.wait_for_connection:
         delay: 5
         timeout: 60
@@ -179,7 +179,7 @@
         state: touch
         mode: "0600"
 
-    - name: Await the first
+    - name: Wait for the first run
       ansible.builtin.async_status:
         jid: "{{ beside.ansible_job_id }}"
       delegate_to: localhost
@@ -199,17 +199,17 @@
         first_file: "{{ molecule_ephemeral_directory }}/beside/debian12.json"
         first: "{{ lookup('ansible.builtin.file', first_file) | from_json }}"
 
-- name: Verify that a restart is proved, and that a canary keeps the others
+- name: Verify that a reboot is confirmed, and that a failed canary stops the others
   hosts: debian12
   gather_facts: false
   vars:
     case_target: "{{ inventory_hostname }}"
   tasks:
-    - name: Want a restart
+    - name: Mark a reboot as required
       ansible.builtin.shell: touch /run/reboot-required && echo libc6 >/run/reboot-required.pkgs
-      changed_when: true # a trouble of the test
+      changed_when: true # an injected fault
 
-    - name: Play with a restart
+    - name: Run with a reboot
       ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
       vars:
         case_vars: {patch_reboot: if-required}
@@ -221,46 +221,46 @@
         that: told.report.reboot_required is false
         quiet: true
 
-    - name: Look for the wish
+    - name: Check the reboot marker
       ansible.builtin.stat:
         path: /run/reboot-required
       register: wish
 
-    - name: Expect that the machine has begun anew
+    - name: Expect that the machine has rebooted
       ansible.builtin.assert:
         that: not wish.stat.exists
         quiet: true
 
-    - name: Play where the first host fails
+    - name: Run with a failing first host
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
         play_vars: {patch_script_args: --no-such-option}
         play_fails: true
 
-    - name: Expect that the others were left alone
+    - name: Expect that the other hosts are unchanged
       ansible.builtin.assert:
         that: played.failed | map(attribute='host') | unique == ['debian12'] and 'debian13' not in played.done
         fail_msg: "{{ played | to_json }}"
         quiet: true
 
-- name: Verify that a container that stands is not reached
+- name: Verify that a stopped container is unreachable
   hosts: debian13
   gather_facts: false
   tasks:
     - name: Stop it
       ansible.builtin.command:
         argv: [lxc-stop, --lxcpath, /run/lab/lxc, --name, lab-101, --kill]
-      changed_when: true # a trouble of the test
+      changed_when: true # an injected fault
 
-    - name: Play it
+    - name: Run the playbook
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
         play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
         play_options: [--limit, ct101]
         play_fails: true
 
-    - name: Expect that it is said
+    - name: Expect that this is reported
       ansible.builtin.assert:
         that: played.failed | map(attribute='message') | join is search("container '101' not running")
         fail_msg: "{{ played | to_json }}"

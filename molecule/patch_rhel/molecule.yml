@@ -1,5 +1,5 @@
 ---
-# Patches without agent of what rpm has installed, by dnf and by zypper over SSH. The managers and their packages are
+# Agentless patches of RPM packages, by dnf and by zypper over SSH. The managers and their packages are
 # real, the systems around them are a Debian under another name.
 platforms:
   - name: dnf1
@@ -11,7 +11,7 @@ provisioner:
     group_vars:
       all:
         yard_control_plane: false
-        # What looking changes: counters of rpm, dnf's list of names for completion, zypper's id of an installation.
+        # Changed by queries: counters of rpm, dnf's list of names for completion, zypper's id of an installation.
         files_without:
           - /var/lib/rpm/rpmdb.sqlite-shm
           - /var/lib/rpm/rpmdb.sqlite-wal

@@ -1,5 +1,5 @@
 ---
-# Makes the machines of a scenario and tells Molecule how they are reached.
+# Creates the machines of a scenario and writes their connection details for Molecule.
 - name: Create
   hosts: localhost
   connection: local
@@ -8,10 +8,10 @@
     yard_directory: "{{ molecule_ephemeral_directory }}/yard"
     yard_kind: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_MACHINES') | default('nspawn', true) }}"
   tasks:
-    - name: Make the machines
+    - name: Create the machines
       ansible.builtin.include_tasks: tasks/machines/{{ yard_kind }}.yml
 
-    - name: Tell Molecule how they are reached
+    - name: Write Molecule's instance configuration
       ansible.builtin.copy:
         content: "{{ yard_instances | to_nice_yaml }}"
         dest: "{{ molecule_instance_config }}"

@@ -1,5 +1,5 @@
 ---
-# Removes everything that create.yml has made; safe where nothing is left.
+# Removes everything that create.yml has created; safe to repeat.
 - name: Destroy
   hosts: localhost
   connection: local
@@ -11,8 +11,8 @@
     - name: Remove the machines
       ansible.builtin.include_tasks: tasks/machines/{{ yard_kind }}_gone.yml
 
-    # What the next run builds is of its own tree, and its certificates name its own machines.
-    - name: Look what the scenario has built
+    # The next run must build from its own tree, with certificates for its own machines.
+    - name: Find the scenario's build artifacts
       ansible.builtin.find:
         paths: "{{ molecule_ephemeral_directory }}"
         file_type: any
@@ -27,7 +27,7 @@
       loop_control:
         label: "{{ item.path | basename }}"
 
-    - name: Tell Molecule that there is none
+    - name: Clear Molecule's instance configuration
       ansible.builtin.copy:
         content: "[]"
         dest: "{{ molecule_instance_config }}"

@@ -1,5 +1,5 @@
 ---
-# An agent of the previous version is brought to this one by the rollout, and back: identity, settings and orders stay.
+# An agent of the previous version is upgraded by the rollout and rolled back: identity, settings and orders stay.
 # The previous version is the last one that is tagged; before the first tag, this tree under an earlier number.
 platforms:
   - name: upgraded

@@ -7,22 +7,22 @@
     packages: "{{ molecule_ephemeral_directory }}/packages"
     previous_tree: "{{ molecule_ephemeral_directory }}/previous"
   tasks:
-    - name: Make folders
+    - name: Create directories
       ansible.builtin.file:
         path: "{{ item }}"
         state: directory
         mode: "0755"
       loop: ["{{ packages }}/previous", "{{ packages }}/current", "{{ previous_tree }}"]
 
-    - name: Look for the last version that is tagged
+    - name: Find the last tagged version
       ansible.builtin.command:
         argv: [git, describe, --tags, --abbrev=0, HEAD^]
         chdir: "{{ tree }}"
       register: tagged
-      changed_when: false # only looks
+      changed_when: false # read-only
       failed_when: false # before the first release there is none
 
-    - name: Take its tree out
+    - name: Export its tree
       when: tagged.rc == 0
       block:
         - name: Pack it

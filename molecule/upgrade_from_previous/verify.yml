@@ -1,5 +1,5 @@
 ---
-- name: Verify that an upgrade keeps what there is
+- name: Verify that an upgrade keeps the state
   hosts: all
   gather_facts: false
   module_defaults:
@@ -20,12 +20,12 @@
     - name: Look
       ansible.builtin.include_tasks: tasks/look.yml
 
-    - name: Have it away when the next order comes
+    - name: Stop the agent before the next order
       ansible.builtin.systemd_service:
         name: nanny-agent.service
         state: stopped
 
-    - name: Order what was shown
+    - name: Order the changes that the dry run listed
       nanny.ops.operation:
         hostname: "{{ inventory_hostname }}"
         as_shown: "{{ shown.operation.id }}"
@@ -37,7 +37,7 @@
       ansible.builtin.include_tasks: tasks/roll.yml
       vars: {roll_to: current, roll_back: previous}
 
-    - name: Wait until the order has ended that waited
+    - name: Wait for the queued order to end
       nanny.ops.operation_info:
         operation_id: "{{ waiting.operation.id }}"
       delegate_to: localhost
@@ -46,7 +46,7 @@
       retries: 60
       delay: 3
 
-    - name: Order the dry run once more under its name
+    - name: Repeat the dry run with the same key
       nanny.ops.operation:
         hostname: "{{ inventory_hostname }}"
         mode: dry-run
@@ -55,7 +55,7 @@
       delegate_to: localhost
       register: again
 
-    - name: Expect what was shown, done once, and that the first order is still that
+    - name: Expect the listed changes once, and the same first order
       ansible.builtin.assert:
         that:
           - ended.operations[0].outcome == 'ok'
@@ -67,7 +67,7 @@
       vars:
         names: "{{ shown.operation.package_list | map(attribute='name') | sort }}"
 
-    - name: Go back
+    - name: Roll back
       ansible.builtin.include_tasks: tasks/roll.yml
       vars: {roll_to: previous, roll_back: current}
 

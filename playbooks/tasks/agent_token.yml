@@ -1,32 +1,32 @@
 ---
-# Makes a new static token of an agent, gives it to the node, and ends the earlier ones when it has been heard of.
+# Creates a static token for an agent, installs it, and revokes the earlier ones once the agent reports with it.
 - name: Get the token's owner
   ansible.builtin.command:
     argv: [/opt/nanny-agent/bin/nanny-agent, status, --json]
   environment: {CREDENTIALS_DIRECTORY: /etc/credstore}
   register: rotate_status
-  changed_when: false # only looks
+  changed_when: false # read-only
   check_mode: false
 
-# Else a node that somebody else has got hold of could have itself given the token of any other one.
-- name: Refuse an identity that the inventory knows to be another host's
+# Otherwise a compromised node could obtain the token of any other node.
+- name: Refuse an identity that belongs to another host in the inventory
   ansible.builtin.assert:
     that: rotate_known_as != "" and (rotate_status.stdout | from_json).agent_id == rotate_known_as
-    fail_msg: "{{ inventory_hostname }} tells another agent's id than the inventory has; enrol it anew."
+    fail_msg: "{{ inventory_hostname }} reports an agent ID that differs from the inventory; enrol it again."
     quiet: true
-  vars: # of a guest the inventory knows the agent of its node, which is not its own
+  vars: # for a guest the inventory has its node's agent, not its own
     rotate_known_as: >-
       {{ nanny_agent_id | default(nanny.agent_id if nanny is defined and nanny.kind == 'host' else '') }}
   when: nanny_agent_id is defined or nanny_guest_id is defined or (nanny | default({})).kind is defined
 
-- name: Check which tokens it has
+- name: List the agent's tokens
   nanny.ops.token_info:
   delegate_to: localhost
   become: false
   register: rotate_known
   check_mode: false
 
-- name: Make a new token
+- name: Create a new token
   nanny.ops.token:
     name: "{{ inventory_hostname }} {{ now(utc=true).strftime('%Y-%m-%dT%H:%M:%SZ') }}"
     kind: agent
@@ -39,10 +39,10 @@
   vars:
     ansible_pipelining: true
 
-- name: Have the agent use it
+- name: Switch to the new token
   when: not ansible_check_mode
   block:
-    - name: Give it to the node
+    - name: Install the token on the node
       ansible.builtin.include_tasks: credential.yml
       vars:
         credential_path: /etc/credstore/nanny-agent.token
@@ -57,7 +57,7 @@
 
     - name: Report that the old one is in use
       ansible.builtin.fail:
-        msg: "The agent of {{ inventory_hostname }} was not heard of with its new token; it has the old one again."
+        msg: "The agent of {{ inventory_hostname }} did not report with its new token; it has the old one again."
 
 - name: Revoke the earlier tokens
   nanny.ops.token:

@@ -1,6 +1,6 @@
 ---
-# Puts a secret into its file and has the agent use it; where the control plane does not hear of the agent in time, the
-# file of before comes back. What a rotation that broke off has kept is older than what lies there, and known to work.
+# Writes a secret to its file and restarts the agent; if the agent does not report in time, the previous file is
+# restored. A copy left by an interrupted rotation is older than the current file, and known to work.
 - name: Save the previous credential
   ansible.builtin.copy:
     src: "{{ credential_path }}"
@@ -10,11 +10,11 @@
     owner: root
     group: root
     mode: "0600"
-  changed_when: false # it goes again below
+  changed_when: false # removed below
 
-- name: Use the new one
+- name: Switch to the new credential
   block:
-    # A module that edits lines gets its text by pipelining; one that copies would make a file on the controller.
+    # A line-editing module gets its text by pipelining; copy would create a file on the controller.
     - name: Write the new credential
       ansible.builtin.lineinfile:
         path: "{{ credential_path }}"
@@ -28,7 +28,7 @@
       vars:
         ansible_pipelining: true
 
-    - name: Have the agent read it, and wait until the control plane has heard of it
+    - name: Restart the agent and wait for its report
       ansible.builtin.include_tasks: heard.yml
       when:
         - credential_written is changed
@@ -38,18 +38,18 @@
       ansible.builtin.file:
         path: "{{ credential_path }}.before"
         state: absent
-      changed_when: false # it was put there above
+      changed_when: false # created above
   rescue:
     - name: Restore the previous credential
       ansible.builtin.command:
         argv: [mv, "{{ credential_path }}.before", "{{ credential_path }}"]
-      changed_when: true # it differs, else nothing had failed
+      changed_when: true # it differs, or nothing would have failed
 
-    - name: Have the agent read that
+    - name: Restart the agent with the previous credential
       ansible.builtin.systemd_service:
         name: nanny-agent.service
         state: restarted
 
-    - name: Tell it
+    - name: Report the failure
       ansible.builtin.fail:
-        msg: "The agent of {{ inventory_hostname }} was not heard of with its new credential; it has the old one again."
+        msg: "The agent of {{ inventory_hostname }} did not report with its new credential; it has the old one again."

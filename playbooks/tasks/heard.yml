@@ -1,5 +1,5 @@
 ---
-- name: Have the agent read it
+- name: Restart the agent
   ansible.builtin.systemd_service:
     name: nanny-agent.service
     state: restarted
@@ -9,7 +9,7 @@
     argv: [/opt/nanny-agent/bin/nanny-agent, status, --json]
   environment: {CREDENTIALS_DIRECTORY: /etc/credstore}
   register: heard_status
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: heard_status.rc not in [0, 1, 4, 5]
   until: >-
     heard_status.rc == 0 and (heard_status.stdout | from_json).health == "healthy"

@@ -1,6 +1,6 @@
 ---
-# Fetches a release from the control plane, once for all hosts: into the folder of the run where the control plane runs
-# it, which goes when it ends, else into a cache.
+# Fetches a release from the control plane, once for all hosts: into the run's temporary directory if the control plane
+# runs the playbook, otherwise into a cache.
 - name: Fetch a release
   run_once: true
   delegate_to: localhost
@@ -21,16 +21,16 @@
         headers: "{{ release_header }}"
         ca_path: "{{ release_ca or omit }}"
       register: release_told
-      no_log: true # of the token in the header
+      no_log: true # the header holds the token
 
-    - name: Create a folder for it # by its checksum: an id may be any words, such as ../..
+    - name: Create a folder for it # by its checksum: an ID may be any text, such as ../..
       ansible.builtin.file:
         path: "{{ release_folder }}"
         state: directory
         mode: "0700"
-      changed_when: false # no host has anything of it yet
+      changed_when: false # no host is changed yet
 
-    - name: Check whether it is there
+    - name: Check whether it is cached
       ansible.builtin.stat:
         path: &release "{{ release_folder }}/nanny-agent-{{ release_told.json.version }}.tar"
         checksum_algorithm: sha256
@@ -43,8 +43,8 @@
         ca_path: "{{ release_ca or omit }}"
         dest: *release
         timeout: 300
-      changed_when: false # no host has anything of it yet
-      no_log: true # of the token in the header
+      changed_when: false # no host is changed yet
+      no_log: true # the header holds the token
       when: release_there.stat.checksum | default("") != release_told.json.sha256
 
     - name: Verify the download
@@ -54,6 +54,6 @@
       register: release_fetched
       failed_when: release_fetched.stat.checksum | default("") != release_told.json.sha256
 
-- name: Note where it lies
+- name: Save its path
   ansible.builtin.set_fact:
     rollout_archives: "{{ rollout_archives | combine({rollout_wanted: release_fetched.stat.path}) }}"

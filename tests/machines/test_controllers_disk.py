@@ -109,7 +109,7 @@ def test_two_ways_of_enrolment_leave_no_secret_in_any_block(session: OrderSessio
         session.role(agent_state="purged")
     said = (session.image.place / "said").read_text()
     assert said.count("Register the machine with that token") >= 1
-    assert said.count("Allow it with the operator's token") >= 1
+    assert said.count("Approve the code with the operator's token") >= 1
     secrets = {found.group() for found in TOKEN.finditer(bytes(session.door.heard or b""))}
     kinds = {kind: sum(one.startswith(kind) for one in secrets) for kind in (b"nop_", b"nsk_", b"eyJ")}
     assert min(kinds.values()) >= 1, f"what was handed out was not heard: {kinds}"

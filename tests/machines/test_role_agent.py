@@ -105,7 +105,7 @@ def test_check_mode_tells_and_changes_nothing(site: Site) -> None:
     passed(site.controller.play([{"hosts": "all", "tasks": [{"ansible.builtin.ping": {}}]}], {}))
     site.before.update(site.read())
     told = passed(site.role("--check", "--diff"))
-    assert "Bring the package" in told.changed(site.machine.hostname)
+    assert "Copy the package" in told.changed(site.machine.hostname)
     assert differences(site.before, site.read()) == []
     assert site.agents() == []
 
@@ -127,7 +127,7 @@ def test_check_mode_tells_what_was_stopped_or_removed(site: Site) -> None:
     site.machine.must("systemctl", "stop", "nanny-agent")
     assert passed(site.role("--check")).changed(site.machine.hostname) == ["Start the agent"]
     passed(site.role(agent_state="absent"))
-    assert "Bring the package" in passed(site.role("--check")).changed(site.machine.hostname)
+    assert "Copy the package" in passed(site.role("--check")).changed(site.machine.hostname)
     passed(site.role())
 
 

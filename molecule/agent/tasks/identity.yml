@@ -1,6 +1,6 @@
 ---
 # Expects that the control plane knows the machine once, and as healthy; identity has its agent_id.
-- name: Ask for agents
+- name: List the agents
   nanny.ops.agent_info:
     url: "{{ yard_access.url }}"
     token: "{{ yard_access.token }}"
@@ -8,7 +8,7 @@
   delegate_to: localhost
   register: known
 
-- name: Expect one, and healthy
+- name: Expect one healthy agent
   ansible.builtin.assert:
     that: own | map(attribute='health_status') | list == ['healthy']
     fail_msg: "{{ own | to_json }}"
@@ -16,6 +16,6 @@
   vars:
     own: "{{ known.agents | selectattr('hostname', 'eq', inventory_hostname) }}"
 
-- name: Keep its name
+- name: Save its ID
   ansible.builtin.set_fact:
     identity: "{{ (known.agents | selectattr('hostname', 'eq', inventory_hostname) | first).agent_id }}"

@@ -1,17 +1,17 @@
 ---
-- name: Play the role with the version
+- name: Run the role with the version
   ansible.builtin.include_tasks: ../../shared/tasks/play.yml
   vars:
     play_book: "{{ molecule_scenario_directory }}/converge.yml"
     play_vars: {agent_package: "{{ agent_debs[version] }}"}
 
-- name: Ask which one runs
+- name: Get the running version
   ansible.builtin.command:
     argv: [nanny-agent, --version]
   register: installed
-  changed_when: false # only looks
+  changed_when: false # read-only
 
-- name: Expect it
+- name: Check the result
   ansible.builtin.assert:
     that: installed.stdout == "nanny-agent " ~ version
     quiet: true

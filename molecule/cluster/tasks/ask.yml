@@ -1,6 +1,6 @@
 ---
-# Asks the control plane for `path`, again until `wanted` is true of `told`, the answer.
-- name: Ask the control plane
+# Polls `path` on the control plane until `wanted` is true for `told`, the response.
+- name: Query the control plane
   ansible.builtin.uri:
     url: "{{ operator.url }}{{ path }}"
     headers:
@@ -13,4 +13,4 @@
     told: "{{ asked.json | default({}) }}"
   retries: "{{ turns | default(60) }}"
   delay: 3
-  changed_when: false # only looks
+  changed_when: false # read-only

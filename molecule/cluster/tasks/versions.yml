@@ -12,13 +12,13 @@
       - "--showformat=${Package} ${Version}\\n"
       - nanny-demo-*
   register: versions_read
-  changed_when: false # only looks
+  changed_when: false # read-only
 
 - name: Read how often they were upgraded
   ansible.builtin.command:
     argv: [pct, exec, "{{ containers[inventory_hostname] }}", --, grep, -ch, " upgrade nanny-demo-", /var/log/dpkg.log]
   register: upgrades_read
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: upgrades_read.rc not in [0, 1, 2] # there is no log before the first upgrade
 
 - name: Keep both

@@ -1,4 +1,4 @@
-"""Ends well when the stream of events of a host (1) and port (2) tells something at once, believing an authority (3).
+"""Exit with 0 if the event stream at HOST and PORT sends an event at once. Usage: first_event.py HOST PORT CA_FILE.
 
 The token is read from standard input.
 """

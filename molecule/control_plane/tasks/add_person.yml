@@ -1,5 +1,5 @@
 ---
-- name: Make an account
+- name: Create an account
   ansible.builtin.command:
     argv: [nanny-ops-admin, user, add, --local, --email, "{{ email }}", --role, viewer, --password-stdin]
     stdin: only for this scenario

@@ -1,12 +1,12 @@
 ---
 # Expects that exactly these people may sign in: people.
-- name: Ask who may sign in
+- name: List the accounts
   ansible.builtin.command:
     argv: [nanny-ops-admin, user, list, --local, --json]
   register: listed
-  changed_when: false # only looks
+  changed_when: false # read-only
 
-- name: Expect them
+- name: Check the accounts
   ansible.builtin.assert:
     that: listed.stdout | from_json | map(attribute='email') | sort == people | sort
     fail_msg: "{{ listed.stdout }}"

@@ -1,6 +1,6 @@
 ---
-# Expects that modules reach it by its certificate alone, and that its stream tells something at once.
-- name: Ask it
+# Expects that modules reach it with only its certificate, and that its stream sends an event at once.
+- name: Send a request
   nanny.ops.agent_info:
     url: "{{ url }}"
     token: "{{ token }}"
@@ -8,7 +8,7 @@
   delegate_to: localhost
   register: answered
 
-- name: Expect an answer
+- name: Expect a response
   ansible.builtin.assert:
     that: answered.agents == []
     quiet: true
@@ -23,4 +23,4 @@
       - "{{ ca_file }}"
     stdin: "{{ token }}"
   delegate_to: localhost
-  changed_when: false # only looks
+  changed_when: false # read-only

@@ -1,13 +1,13 @@
 ---
-# Plays a slow script in the background, and returns when it has begun on the machine; beside has its job.
-- name: Make a place for its report
+# Runs a slow script in the background and returns once it has started; `beside` holds the async job.
+- name: Create a directory for its report
   ansible.builtin.file:
     path: "{{ molecule_ephemeral_directory }}/beside"
     state: directory
     mode: "0700"
   delegate_to: localhost
 
-- name: Play it
+- name: Run the playbook
   ansible.builtin.command:
     argv:
       - ansible-playbook
@@ -21,10 +21,10 @@
   async: 300
   poll: 0
   register: beside
-  changed_when: true # what it does is looked at later
+  changed_when: true # checked later
   delegate_to: localhost
 
-- name: Await its begin
+- name: Wait until the script has started
   ansible.builtin.wait_for:
     path: /var/tmp/nanny-ops-agentless/pid
     timeout: 60

@@ -1,7 +1,7 @@
 ---
-# Lays community.proxmox below the folder `fetched`. It comes from the package that carries it on PyPI, locked by its
+# Installs community.proxmox below `fetched`. It comes from the package that contains it on PyPI, locked by its
 # hash.
-- name: Look whether it is there
+- name: Check whether it exists
   ansible.builtin.stat:
     path: "{{ fetched }}/ansible_collections/community/proxmox/MANIFEST.json"
   register: fetched_manifest
@@ -23,9 +23,9 @@
           - --require-hashes
           - --requirement={{ molecule_scenario_directory }}/../../requirements/galaxy.txt
           - --dest={{ fetched }}/packages
-      changed_when: true # it is reached only where it is not there
+      changed_when: true # runs only if it is not there
 
-    - name: Take the one collection out of it
+    - name: Extract the collection
       ansible.builtin.command:
         argv: ["{{ fetched_python }}", -c, "{{ take }}", "{{ fetched }}"]
       changed_when: true # as above

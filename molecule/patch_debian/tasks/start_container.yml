@@ -1,13 +1,13 @@
 ---
-# Starts a container on a machine with lab: true, and has pct know it.
-- name: Make the folders
+# Starts a container on a machine with lab: true, and registers it with pct.
+- name: Create the directories
   ansible.builtin.file:
     path: "{{ item }}"
     state: directory
     mode: "0755"
   loop: [/run/lab/nodes/pve1/lxc, /run/lab/lxc, /srv/code]
 
-- name: Bring what the lab's code needs beside Python
+- name: Copy the dependencies of the lab's code
   ansible.builtin.copy:
     src: "{{ lookup('ansible.builtin.pipe', ansible_playbook_python ~ ' -c \"' ~ where ~ '\"') }}"
     dest: /run/lab/packages/
@@ -15,7 +15,7 @@
   vars:
     where: import annotated_types; print(annotated_types.__path__[0])
 
-- name: Bring pct
+- name: Copy pct
   ansible.builtin.copy:
     src: pct
     dest: /usr/sbin/pct

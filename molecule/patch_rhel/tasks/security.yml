@@ -1,5 +1,5 @@
 ---
-- name: Play it
+- name: Run the playbook
   ansible.builtin.include_tasks: ../shared/tasks/patch_case.yml
   vars:
     case_vars: {patch_security_only: true}

@@ -1,6 +1,6 @@
 # Copyright: nanny-ops contributors
 # SPDX-License-Identifier: Apache-2.0
-"""Tells a scenario what a playbook did."""
+"""Report to a scenario what a playbook did."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from ansible.plugins.callback import CallbackBase
 
 
 class CallbackModule(CallbackBase):
-    """Writes to the file that MOLECULE_TOLD names, at the end; no result goes there, for it may hold secrets."""
+    """Writes a summary to MOLECULE_TOLD at the end; results are left out, since they may hold secrets."""
 
     CALLBACK_VERSION = 2.0
     CALLBACK_TYPE = "aggregate"
@@ -33,16 +33,16 @@ class CallbackModule(CallbackBase):
     CALLBACK_NEEDS_ENABLED = True
 
     def __init__(self, display=None, options=None):
-        """Begin with nothing."""
+        """Start with an empty summary."""
         super().__init__(display, options)
         self._done, self._changed, self._failed, self._playbook = {}, {}, [], ""
 
     def v2_playbook_on_start(self, playbook):
-        """Note what is played."""
+        """Record the playbook's name."""
         self._playbook = Path(playbook._file_name).name
 
     def v2_runner_on_ok(self, result):
-        """Note a task that was done."""
+        """Record a completed task."""
         host, task = result.host.get_name(), result.task.name or result.task.action
         self._done.setdefault(host, []).append(task)
         changed = self._changed.setdefault(host, [])
@@ -50,16 +50,16 @@ class CallbackModule(CallbackBase):
             changed.append(task)
 
     def v2_runner_on_failed(self, result, ignore_errors=False):
-        """Note a task that failed, unless that does not matter."""
+        """Record a failed task, unless its errors are ignored."""
         if not ignore_errors:
             self._note(result)
 
     def v2_runner_on_unreachable(self, result):
-        """Note a host that was not reached."""
+        """Record an unreachable host."""
         self._note(result)
 
     def v2_playbook_on_stats(self, stats):
-        """Write it all."""
+        """Write the summary."""
         summary = {"done": self._done, "changed": self._changed, "failed": self._failed}
         path = Path(self.get_option("path"))
         if path.is_dir():

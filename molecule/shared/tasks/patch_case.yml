@@ -1,7 +1,7 @@
 ---
 # Plays playbooks/patch.yml on one host with case_vars, and expects case_outcome; told has the report afterwards.
-# case_reason is a pattern that the reason has to fit; case_changed whether the host says that something changed.
-- name: Play it
+# case_reason is a pattern that the reason must match; case_changed is whether the host reports a change.
+- name: Run the playbook
   ansible.builtin.include_tasks: play.yml
   vars:
     play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
@@ -16,7 +16,7 @@
   ansible.builtin.set_fact:
     told: "{{ lookup('ansible.builtin.file', molecule_ephemeral_directory ~ '/' ~ case_target ~ '.json') | from_json }}"
 
-- name: Expect what was announced
+- name: Check the outcome
   ansible.builtin.assert:
     that:
       - told.outcome == case_outcome

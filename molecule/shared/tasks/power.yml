@@ -11,4 +11,4 @@
       - "{{ power_machine }}"
   delegate_to: localhost
   run_once: true # noqa: run-once[task] - it is one machine
-  changed_when: true # that is the point
+  changed_when: true # the change under test

@@ -1,9 +1,9 @@
 ---
-# Takes down all files of a machine, on the machine, for compare_files.yml; files_without are paths to leave out.
-- name: Take down all files
+# Records all files of a machine, on the machine, for compare_files.yml; files_without are paths to leave out.
+- name: Record all files
   ansible.builtin.script:
     cmd: >-
       {{ molecule_scenario_directory }}/../../nanny_ops/lab/file_tree.py remember /run/molecule-files.json
       {% for path in files_without | default([]) %} --without {{ path }}{% endfor %}
     executable: python3
-  changed_when: false # writes where nothing lasts
+  changed_when: false # writes only a temporary file

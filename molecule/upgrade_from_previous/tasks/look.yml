@@ -1,30 +1,30 @@
 ---
-# Takes down in `seen` what must last: who the agent is, its settings, what it is called, and its ended orders.
+# Records in `seen` what must be preserved: the agent's ID, settings and name, and its ended orders.
 - name: Read the settings
   ansible.builtin.slurp:
     src: "{{ item }}"
   loop: "{{ lasting }}"
   register: settings
 
-- name: Ask which version runs
+- name: Get the running version
   ansible.builtin.command:
     argv: [nanny-agent, --version]
   register: version
-  changed_when: false # only looks
+  changed_when: false # read-only
 
-- name: Ask the control plane for the agent
+- name: Get the agent from the control plane
   nanny.ops.agent_info:
     hostname: "{{ inventory_hostname }}"
   delegate_to: localhost
   register: known
 
-- name: Ask it for the dry run
+- name: Get the dry run
   nanny.ops.operation_info:
     operation_id: "{{ shown.operation.id }}"
   delegate_to: localhost
   register: orders
 
-- name: Take it down
+- name: Record the state
   ansible.builtin.set_fact:
     seen:
       version: "{{ version.stdout | regex_replace('^nanny-agent ', '') }}"

@@ -6,7 +6,7 @@
     play_book: "{{ molecule_scenario_directory }}/../../playbooks/rollout_agents.yml"
     play_vars: {rollout_package: "{{ agent_debs[roll_to] }}", rollout_package_before: "{{ agent_debs[roll_back] }}"}
 
-- name: Keep what was seen before
+- name: Save the earlier state
   ansible.builtin.set_fact:
     before: "{{ seen }}"
 

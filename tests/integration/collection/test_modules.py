@@ -150,7 +150,7 @@ def test_scripts_are_added_and_signed_once(ansible: Ansible, admin: httpx.Client
     assert name not in run["added"].result["signed_by"]
     assert "Nothing was signed" in run["another one"].result["msg"]
     assert "private key" in run["no key"].result["msg"]
-    assert "Windows line ends" in run["kept from windows"].result["warnings"][0]
+    assert "Windows line endings" in run["kept from windows"].result["warnings"][0]
 
 
 def test_accounts_are_made_changed_and_removed(ansible: Ansible, admin: httpx.Client) -> None:
@@ -174,7 +174,7 @@ def test_accounts_are_made_changed_and_removed(ansible: Ansible, admin: httpx.Cl
     assert run["closed"].result["diff"]["before"]["roles"] == {"team-default": "operator"}
     assert run["closed"].result["diff"]["after"]["roles"] == {"team-default": "viewer"}
     assert [one["disabled"] for one in run["shown"].result["users"]] == [True]
-    assert "to make it, give: role, password" in run["nobody"].result["msg"]
+    assert "to create it, set: role, password" in run["nobody"].result["msg"]
     assert "pass phrase" not in run.said
     assert admin.get("/api/users", params={"email": op}).json()["total"] == 0
 
@@ -237,7 +237,7 @@ def test_defaults_of_the_group_carry_the_connection(ansible: Ansible, admin: htt
     assert "401" in said["a wrong token"]
     assert "nanny-ops token add" in said["a wrong token"]
     assert "nop_wrong" not in run.said
-    assert "A token is needed" in said["no token"]
+    assert "A token is required" in said["no token"]
     assert "NANNY_OPS_URL" in said["no address"]
     assert "unencrypted" in said["unencrypted"]
     assert "No answer from" in said["nobody there"]

@@ -270,9 +270,9 @@ def test_an_administrator_who_may_not_is_told_what_is_lacking(cluster: Cluster) 
 @pytest.mark.parametrize(
     ("url", "password", "said"),
     [
-        ("http://127.0.0.1:1", "x", "is no address of an API"),
+        ("http://127.0.0.1:1", "x", "is not a valid API address"),
         ("https://127.0.0.1:1", "x", "No answer from https://127.0.0.1:1"),
-        ("", "wrong", "does not let the administrator in"),
+        ("", "wrong", "refused the administrator's login"),
     ],
 )
 def test_a_wrong_connection_is_told(cluster: Cluster, url: str, password: str, said: str) -> None:

@@ -56,5 +56,5 @@ def test_a_control_plane_that_cannot_be_is_refused_before_anything_is_done(
     given = {"control_plane_names": ["ops.example.com"], "control_plane_wheelhouse": "dist/nanny-ops-1.tar", **wrong}
     run = ansible.play(role("control_plane", "main", **given), "--check")
     assert run.code == 2
-    assert run.tasks[-1].task.endswith("Refuse what cannot be done")
+    assert run.tasks[-1].task.endswith("Validate the variables")
     assert next(iter(wrong)) in run.tasks[-1].result["msg"]

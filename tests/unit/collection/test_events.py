@@ -37,7 +37,7 @@ def test_the_position_survives(source: ModuleType, tmp_path: Path) -> None:
     assert source.Position(str(file)).seq == "12"
     assert [path.name for path in tmp_path.iterdir()] == ["seq"]
     file.write_text("moon")
-    with pytest.raises(ValueError, match="no number"):
+    with pytest.raises(ValueError, match="no event number"):
         source.Position(str(file))
     assert source.Position(None).seq == ""
 
@@ -101,7 +101,7 @@ def test_the_number_is_kept_when_the_engine_has_stored_the_event(source: ModuleT
 def test_an_engine_that_takes_nothing_ends_the_source(source: ModuleType, tmp_path: Path) -> None:
     position = source.Position(str(tmp_path / "seq"))
     way = source.EventSink(asyncio.Queue(), {"eda_feedback_queue": asyncio.Queue()}, timeout=0)
-    with pytest.raises(source.NotAccepted, match="was not taken"):
+    with pytest.raises(source.NotAccepted, match="was not accepted"):
         asyncio.run(source.deliver("https://ops", record(7), position, way, []))
     assert position.seq == "", "begun anew, it tells that event again"
 

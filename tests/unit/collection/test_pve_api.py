@@ -56,7 +56,7 @@ def test_a_nodes_own_certificate_is_good_for_any_name(lab: Lab, enter: Any, monk
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(lab.ca_file))
     lab.upload_certificate("pve1", "pve1.example.org")
     assert enter(lab, lab.home / "nodes/pve1/pveproxy-ssl.pem").release() == lab.plan.version
-    with pytest.raises(PveError, match="give its own or that of the cluster's CA"):
+    with pytest.raises(PveError, match="supply it, or the cluster's CA"):
         enter(lab, lab.ca_file).release()
 
 
@@ -82,6 +82,6 @@ def test_the_role_reads_what_proves_every_node(lab: Lab, tmp_path: Path) -> None
 
 def test_a_file_without_certificates_is_told(lab: Lab, tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
-    for name, said in (("empty", "no certificate in PEM"), ("missing", "cannot be read")):
+    for name, said in (("empty", "no PEM certificate"), ("missing", "cannot be read")):
         with pytest.raises(PveError, match=said):
             by_token(lab, tmp_path / name)

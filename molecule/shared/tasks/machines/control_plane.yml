@@ -1,6 +1,6 @@
 ---
 # A control plane on this host for machines that are made elsewhere, at the address by which they reach it.
-- name: Serve a control plane
+- name: Start a control plane
   ansible.builtin.command:
     argv: ["{{ ansible_playbook_python }}", -m, nanny_ops.lab.testbed_keeper, start, "{{ yard_directory }}"]
     stdin: "{{ {'machines': [], 'control_plane': wanted, 'address': address} | to_json }}"

@@ -1,10 +1,10 @@
 ---
-# Machines that are there already, in a cloud or a rack: NANNY_MOLECULE_GIVEN names a file with address, user, port and
+# Existing machines, in a cloud or a rack: NANNY_MOLECULE_GIVEN names a file with address, user, port and
 # identity_file for each platform by its name; NANNY_MOLECULE_KNOWN_HOSTS one with their keys.
-- name: Serve a control plane
+- name: Start a control plane
   ansible.builtin.include_tasks: control_plane.yml
 
-- name: Read which machines there are
+- name: Read the list of machines
   ansible.builtin.set_fact:
     yard_given: "{{ lookup('ansible.builtin.file', path) | from_yaml }}"
   vars:
@@ -16,7 +16,7 @@
     dest: "{{ yard_directory }}/known_hosts"
     mode: "0600"
 
-- name: Take down how they are reached
+- name: Record the connection details
   ansible.builtin.set_fact:
     yard_instances: >-
       {{ yard_instances | default([]) + [{'user': 'root', 'port': 22} | combine(yard_given[item.name],

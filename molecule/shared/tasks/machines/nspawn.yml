@@ -9,7 +9,7 @@
     release: "{{ molecule_yml.provisioner.inventory.group_vars.all.yard_proxmox | default('') }}"
   changed_when: true # nothing was there before
 
-- name: Read where they are
+- name: Read their addresses
   ansible.builtin.slurp:
     src: "{{ yard_directory }}/yard.json"
   register: yard_note
@@ -20,7 +20,7 @@
     dest: "{{ yard_directory }}/known_hosts"
     mode: "0600"
 
-- name: Take down how they are reached
+- name: Record the connection details
   ansible.builtin.set_fact:
     yard_instances: >-
       {{ yard_instances | default([]) + [{'instance': item.key, 'address': item.value.address, 'user': 'root',

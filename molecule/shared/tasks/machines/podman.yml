@@ -1,7 +1,7 @@
 ---
 # Containers of podman in which systemd runs, reached by the connection of the collection containers.podman. A platform
 # names its image, with systemd and Python in it, by podman_image.
-- name: Serve a control plane
+- name: Start a control plane
   ansible.builtin.include_tasks: control_plane.yml
 
 - name: Start a container
@@ -20,7 +20,7 @@
     label: "{{ item.name }}"
   changed_when: true # nothing was there before
 
-- name: Take down how they are reached
+- name: Record the connection details
   ansible.builtin.set_fact:
     yard_instances: >-
       {{ yard_instances | default([]) + [{'instance': item.name, 'address': 'molecule-' ~ item.name, 'user': 'root',

@@ -5,9 +5,9 @@
   loop: "{{ molecule_yml.platforms }}"
   loop_control:
     label: "{{ item.name }}"
-  changed_when: true # podman does not tell
+  changed_when: true # podman does not report it
 
-- name: End the control plane
+- name: Stop the control plane
   ansible.builtin.command:
     argv: ["{{ ansible_playbook_python }}", -m, nanny_ops.lab.testbed_keeper, stop, "{{ yard_directory }}"]
-  changed_when: true # what it removed cannot be told afterwards
+  changed_when: true # it does not report what it removed

@@ -11,19 +11,19 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 from ansible_collections.nanny.ops.plugins.module_utils.ledger import RUN, Ledger, LedgerError, owner_of
 
-#: Seconds between two looks at work that another playbook is doing.
+#: Seconds between polls for work that another playbook has claimed.
 PAUSE = 0.5
 
 
 class ActionModule(ActionBase):
-    """Runs on the controller, as a child of the playbook that takes the work."""
+    """Runs on the controller, as a child process of the playbook that claims the work."""
 
     TRANSFERS_FILES = False
     _requires_connection = False
     _VALID_ARGS = frozenset(("key", "directory", "state", "wait", "keep_days"))
 
     def run(self, tmp=None, task_vars=None):
-        """Take the work, or note that it is done."""
+        """Claim the work, or mark it as done."""
         result = super().run(tmp, task_vars)
         _spec, options = self.validate_argument_spec(
             argument_spec={
@@ -60,6 +60,6 @@ class ActionModule(ActionBase):
                 return {"changed": state in ("new", "resumed"), "mine": state != "done", "resumed": state == "resumed"}
             if time.monotonic() > ends:
                 raise LedgerError(
-                    "another playbook has been doing %s for longer than %d s" % (ledger.key, options["wait"])
+                    "another playbook has been working on %s for more than %d s" % (ledger.key, options["wait"])
                 )
             time.sleep(PAUSE)

@@ -37,9 +37,9 @@ SPEC = {
     "accept": {"type": "list", "elements": "str", "default": []},
     "output": {"type": "bool", "default": False},
 }
-#: A connection that is root in its container already; become would look for sudo there.
+#: A connection that is already root in its container; become would require sudo there.
 ROOT_ALREADY = "proxmox_pct_remote"
-#: With something to read a connection makes no terminal, which would change the ends of lines.
+#: With input on stdin a connection allocates no terminal, which would change line endings.
 EMPTY_INPUT = b"\n"
 
 
@@ -54,7 +54,7 @@ class ActionModule(ActionBase):
         super().run(tmp, task_vars)
         _checked, options = self.validate_argument_spec(SPEC)
         if options["timeout_seconds"] < 1:
-            raise AnsibleActionFail("timeout_seconds is one second at least.")
+            raise AnsibleActionFail("timeout_seconds must be at least 1.")
         if self._task.check_mode:
             options["mode"] = "dry-run"
         environment = {}
@@ -67,7 +67,7 @@ class ActionModule(ActionBase):
         return self._to_result(run, options, self._patch(run, options, system, task_vars["inventory_hostname"]))
 
     def _patch(self, run, options, system, name):
-        """Return the result of the script's run, and its exit, None if that is unknown."""
+        """Return the result of the run and how the script ended, None if that is unknown."""
 
         def to_result(outcome, reason, ended=None):
             return verdict.operation(name, options["mode"], outcome, reason, ended, options["holds"]), ended
@@ -84,7 +84,7 @@ class ActionModule(ActionBase):
         try:
             run.clear()
         except NoResponse as error:
-            self._display.warning("What the run has left in /var/tmp could not be removed: %s" % error)
+            self._display.warning("The run's files in /var/tmp could not be removed: %s" % error)
         return to_result(*verdict.evaluate(ended, options["timeout_seconds"]), ended)
 
     def _script(self, path, system):
@@ -95,22 +95,22 @@ class ActionModule(ActionBase):
         name, reason = carried.script_for(ids)
         if name:
             return carried.script(name), ""
-        return b"", reason or "No carried script serves %s; name one with the option script." % (
+        return b"", reason or "No bundled script supports %s; set the option script." % (
             ", ".join(ids) or "an unknown system"
         )
 
     def _normalize(self, script):
-        """Return a script as Linux runs it, and warn where it was saved otherwise."""
+        """Convert a script's encoding and line endings for Linux, and warn if that changed it."""
         try:
             plain = text.decode(script).encode()
         except ValueError:  # a script may hold other bytes
             return script
         if plain != script:
-            self._display.warning("The script has a byte-order mark or Windows line ends; it is converted for Linux.")
+            self._display.warning("The script has a byte-order mark or Windows line endings; it was converted.")
         return plain
 
     def _to_result(self, run, options, patched):
-        """Return the task's result, after a restart where one is wanted and needed."""
+        """Return the task's result, after a reboot if one is requested and required."""
         operation, ended = patched
         good = operation["outcome"] in (*verdict.GOOD, *options["accept"])
         rebooted = good and self._restart(run, options, operation)
@@ -132,7 +132,7 @@ class ActionModule(ActionBase):
         return result
 
     def _restart(self, run, options, operation):
-        """Restart the target where that is wanted and needed, and return whether it came up again."""
+        """Reboot the target if that is requested and required; return whether it came up again."""
         needed = (operation["report"] or {}).get("reboot_required")
         if options["reboot"] == "never" or options["mode"] != "apply" or not needed:
             return False
@@ -141,16 +141,16 @@ class ActionModule(ActionBase):
             if run.restart(limit, time.monotonic):
                 operation["report"].update(reboot_required=False, reboot_why=[])
                 return True
-            reason = "The target was patched and asked to restart, and did not begin anew within %d s." % limit
+            reason = "The target was patched, but did not come back from its reboot within %d s." % limit
         except Refused as refusal:
-            reason = "The target was patched, and cannot restart: %s" % verdict.refused(refusal.word, refusal.more)[1]
+            reason = "The target was patched, but cannot reboot: %s" % verdict.refused(refusal.word, refusal.more)[1]
         except NoResponse as error:
-            reason = "The target was patched, and could not be asked to restart: %s" % error
+            reason = "The target was patched, but the reboot request failed: %s" % error
         operation.update(status="failed", outcome="not_rebooted", reason=reason)
         return False
 
     def _execute(self, line, stdin):
-        """Run a line in the target's shell and return what it prints. Raises Unheard."""
+        """Run a command line in the target's shell and return its output. Raises NoResponse."""
         connection = self._connection
         try:
             if connection.transport.rpartition(".")[2] == ROOT_ALREADY or connection.become is None:
@@ -175,7 +175,7 @@ class ActionModule(ActionBase):
 
 
 def _interpreter(script):
-    """Return the words of the first line of a script that go before its path, as the kernel reads them."""
+    """Return the interpreter and its argument from a script's first line, as the kernel parses them."""
     line = script[:256].partition(b"\n")[0]
     words = line[2:].decode("utf-8", "replace").strip().split(None, 1) if line.startswith(b"#!") else []
     if not words:

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Reports what plays come to."""
+"""Report the results of plays to the control plane."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ type: aggregate
 short_description: Reports results and drift of any play to the control plane
 version_added: 0.1.0
 description:
-  - When a playbook has ended, sends the control plane its name, whether it only checked, how long it took, what each
-    host came to, and the tasks that changed something or did not succeed.
-  - A change that a check would make is drift; C(nanny-ops play list --drift) lists such checks.
-  - Sends one request at the end, of at most 5000 hosts and 2000 tasks, and counts what it leaves out.
-  - Never fails a play. A control plane that cannot be asked costs one warning, and at the end of the playbook
-    O(request_tries) times O(request_timeout) seconds at most and the pauses between.
-  - Of tasks with C(no_log) only the names are sent, of others no results but the message of a failure.
+  - At the end of a playbook, sends the control plane its name, whether it ran in check mode, its duration, each host's
+    result, and the tasks that changed something or did not succeed.
+  - A change reported in check mode is drift; C(nanny-ops play list --drift) lists such runs.
+  - Sends one request at the end, with at most 5000 hosts and 2000 tasks, and counts what it omits.
+  - Never fails a play. An unreachable control plane causes one warning, and delays the end of the playbook by at most
+    O(request_tries) times O(request_timeout) seconds plus the pauses between attempts.
+  - For tasks with C(no_log) only the name is sent. For other tasks no results are sent except the failure message.
   - A playbook that is interrupted, or that Ansible cannot read, is not reported.
 author:
   - The authors of nanny-ops (@nanny-ops)
@@ -26,7 +26,7 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.plugin
 options:
   request_timeout:
-    description: Seconds that one try of the request may take.
+    description: Time limit of each request attempt in seconds.
     type: int
     default: 5
     ini:
@@ -35,7 +35,7 @@ options:
     env:
       - name: NANNY_OPS_REPORT_TIMEOUT
   request_tries:
-    description: How often it is tried. What has arrived is not counted twice.
+    description: Number of attempts. A report that has arrived is not counted twice.
     type: int
     default: 2
     ini:
@@ -45,8 +45,8 @@ options:
       - name: NANNY_OPS_REPORT_TRIES
   report_diff:
     description:
-      - Whether differences are sent, too, where the play was asked for them by C(--diff).
-      - They may be whole files. Only operators see them in the control plane, what looks like a secret as stars.
+      - Whether to send diffs too, if the play runs with C(--diff).
+      - Diffs may contain whole files. Only operators see them in the control plane, with likely secrets masked.
     type: bool
     default: false
     ini:
@@ -55,7 +55,7 @@ options:
     env:
       - name: NANNY_OPS_REPORT_DIFF
   team_id:
-    description: To which team it is reported, by name or id; the only one of the token's owner unless given.
+    description: Name or ID of the team to report to. Defaults to the only team of the token's owner.
     type: str
     ini:
       - section: callback_nanny_ops_report
@@ -87,7 +87,7 @@ CONNECTION = ("url", "token", "ca_file", "validate_certs", "request_timeout", "r
 
 
 class CallbackModule(CallbackBase):
-    """Gathers while a playbook runs, and sends when it has ended."""
+    """Collects results while a playbook runs, and sends them at its end."""
 
     CALLBACK_VERSION = 2.0
     CALLBACK_TYPE = "aggregate"
@@ -95,43 +95,43 @@ class CallbackModule(CallbackBase):
     CALLBACK_NEEDS_ENABLED = True
 
     def __init__(self, display=None, options=None):
-        """Begin with nothing."""
+        """Start without a playbook."""
         super().__init__(display=display, options=options)
         self._recorder, self._play, self._key, self._counted = None, "", "", {}
 
     def v2_playbook_on_start(self, playbook):
-        """Begin to gather."""
+        """Start recording."""
         name = os.path.basename(getattr(playbook, "_file_name", "") or "")
         self._recorder = Play(name, bool(context.CLIARGS.get("check")), __version__, time.time)
         self._key = str(uuid.uuid4())
 
     def v2_playbook_on_play_start(self, play):
-        """Keep the name of the play."""
+        """Record the name of the play."""
         self._play = play.get_name().strip()
 
     def v2_runner_on_start(self, host, task):
-        """Note when a host begins a task."""
+        """Record the start of a task on a host."""
         if self._recorder:
             self._recorder.start(host.get_name(), task._uuid)
 
     def v2_runner_on_ok(self, result):
-        """Keep what changed."""
+        """Record a change."""
         self._record(result, "changed" if result.is_changed() else "")
 
     def v2_runner_on_failed(self, result, ignore_errors=False):
-        """Keep what failed."""
+        """Record a failure."""
         self._record(result, "ignored" if ignore_errors else "failed")
 
     def v2_runner_on_unreachable(self, result):
-        """Keep what could not be reached."""
+        """Record an unreachable host."""
         self._record(result, "unreachable")
 
     def v2_runner_on_skipped(self, result):
-        """Count the time."""
+        """Record only the duration."""
         self._record(result, "")
 
     def v2_playbook_on_stats(self, stats):
-        """Send the report, unless nothing was played."""
+        """Send the report, unless no playbook has run."""
         recap = {host: stats.summarize(host) for host in stats.processed}
         recorder, self._recorder = self._recorder, None
         if recorder is None:

@@ -12,70 +12,70 @@ class ModuleDocFragment:
 options:
   url:
     description:
-      - Address of the control plane, such as V(https://ops.example.com:8443).
-      - Only on the machine itself may it begin with C(http), since a token travels with every request.
-      - Read from E(NANNY_OPS_URL) where it is not given.
+      - URL of the control plane, such as V(https://ops.example.com:8443).
+      - Plain C(http) is allowed only on loopback, since every request contains a token.
+      - Defaults to E(NANNY_OPS_URL).
     type: str
   token:
     description:
-      - A token of automation, made by C(nanny-ops token add).
-      - Read from E(NANNY_OPS_TOKEN) where it is not given.
+      - An API token, created by C(nanny-ops token add).
+      - Defaults to E(NANNY_OPS_TOKEN).
     type: str
   ca_file:
     description:
-      - File with the certificates of the authorities that are trusted, in PEM.
-      - Read from E(NANNY_OPS_CA_FILE) where it is not given.
+      - File with the trusted CA certificates, in PEM.
+      - Defaults to E(NANNY_OPS_CA_FILE).
     type: path
   validate_certs:
-    description: Whether the certificate of the control plane must be valid. Leave it on wherever others could listen.
+    description: Whether to verify the control plane's certificate. Disable only on a trusted network.
     type: bool
     default: true
   request_timeout:
-    description: Seconds that one try of one request may take.
+    description: Time limit of each request attempt in seconds.
     type: int
     default: 30
   request_tries:
     description:
-      - How often a request is tried that fails for a reason which may pass, such as a restart of the control plane.
-      - Between tries there are pauses of 1, 2, 4 ... 32 seconds, or as long as the control plane asks for.
+      - Number of attempts for a request that fails temporarily, for example during a restart of the control plane.
+      - The delays between attempts are 1, 2, 4 ... 32 seconds, or as long as the control plane requests.
     type: int
     default: 5
 notes:
-  - What the control plane refuses fails the task with its own sentence in RV(ignore:msg), its status and its code.
-  - Options of the connection can be set once with C(module_defaults) for the group C(nanny.ops.nanny).
+  - If the control plane refuses a request, the task fails with its message in RV(ignore:msg), its status and its code.
+  - Connection options can be set once with C(module_defaults) for the group C(nanny.ops.nanny).
 """
 
     PLUGIN = r"""
 options:
   url:
     description:
-      - Address of the control plane, such as V(https://ops.example.com:8443).
-      - Only on the machine itself may it begin with C(http), since a token travels with every request.
+      - URL of the control plane, such as V(https://ops.example.com:8443).
+      - Plain C(http) is allowed only on loopback, since every request contains a token.
     type: str
     required: true
     env:
       - name: NANNY_OPS_URL
   token:
-    description: A token of automation, made by C(nanny-ops token add).
+    description: An API token, created by C(nanny-ops token add).
     type: str
     required: true
     env:
       - name: NANNY_OPS_TOKEN
   ca_file:
-    description: File with the certificates of the authorities that are trusted, in PEM.
+    description: File with the trusted CA certificates, in PEM.
     type: path
     env:
       - name: NANNY_OPS_CA_FILE
   validate_certs:
-    description: Whether the certificate of the control plane must be valid.
+    description: Whether to verify the control plane's certificate.
     type: bool
     default: true
   request_timeout:
-    description: Seconds that one try of one request may take.
+    description: Time limit of each request attempt in seconds.
     type: int
     default: 30
   request_tries:
-    description: How often a request is tried that fails for a reason which may pass.
+    description: Number of attempts for a request that fails temporarily.
     type: int
     default: 5
 """
@@ -90,7 +90,7 @@ attributes:
     description: Reports what has changed, or in C(check_mode) would change, in diff mode.
     support: full
   action_group:
-    description: Takes the defaults of the group C(nanny.ops.nanny).
+    description: Uses the defaults of the group C(nanny.ops.nanny).
     support: full
     membership: [nanny.ops.nanny]
 """
@@ -106,7 +106,7 @@ attributes:
     support: N/A
     details: Nothing is ever changed.
   action_group:
-    description: Takes the defaults of the group C(nanny.ops.nanny).
+    description: Uses the defaults of the group C(nanny.ops.nanny).
     support: full
     membership: [nanny.ops.nanny]
 """

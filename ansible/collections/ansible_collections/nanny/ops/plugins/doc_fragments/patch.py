@@ -1,86 +1,86 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Documentation of what an order of a patch may say."""
+"""Documentation of the options of a patch order."""
 
 from __future__ import annotations
 
 
 class ModuleDocFragment:
-    """What a patch does, what it spares, what must be there before it and what must be true after it."""
+    """The scope, exclusions, protection and health checks of a patch."""
 
     DOCUMENTATION = r"""
 options:
   script_id:
-    description: Which script; the shipped one that fits the target unless given.
+    description: ID of the script. Defaults to the shipped script for the target's system.
     type: str
   script_args:
-    description: Further arguments of the script, split as a shell splits words, but never run by one.
+    description: Additional arguments of the script. They are split like shell words, but no shell runs them.
     type: str
   exclude:
-    description: Packages that stay as they are.
+    description: Packages to leave unchanged.
     type: list
     elements: str
   only:
-    description: Of what can be upgraded, these packages only.
+    description: Upgrade only these packages.
     type: list
     elements: str
   security_only:
-    description: Only what the distribution itself calls a security update.
+    description: Install only updates that the distribution marks as security updates.
     type: bool
   dist_upgrade:
-    description: Also what needs other packages to be removed.
+    description: Also install upgrades that remove other packages.
     type: bool
   autoremove:
-    description: Also remove what nothing needs any more.
+    description: Also remove packages that are no longer needed.
     type: bool
   conffiles:
-    description: Whether an administrator's own files are kept, or packages that would ask are left alone.
+    description: Whether to keep modified configuration files, or to hold back packages that would prompt about them.
     type: str
     choices: [keep, hold-back]
   repair:
-    description: Repair a transaction that was cut short before.
+    description: Repair an interrupted transaction.
     type: bool
   lock_timeout_seconds:
     description: Seconds to wait for another package manager.
     type: int
   protect:
-    description: What must be there before anything is changed, so that a guest can be set back.
+    description: The protection required before any change, so that a guest can be restored.
     type: str
     choices: [none, prefer-snapshot, require-snapshot, require-backup]
   backup_max_age_hours:
-    description: How old the newest backup may be.
+    description: Maximum age of the newest backup, in hours.
     type: int
   backup_storage:
-    description: Where a backup is made if none is young enough.
+    description: Storage for a new backup if none is recent enough.
     type: str
   rollback:
-    description: Whether a guest that is not healthy afterwards is set back to its snapshot.
+    description: Whether to roll a guest back to its snapshot if it is unhealthy afterwards.
     type: str
     choices: [auto, never]
   snapshot_keep:
-    description: How many snapshots of orders a guest keeps.
+    description: Number of snapshots created by orders to keep for each guest.
     type: int
   snapshot_max_age_hours:
-    description: How old they may become.
+    description: Maximum age of these snapshots, in hours.
     type: int
   start_stopped:
-    description: Start a stopped guest for this, and stop it again.
+    description: Start a stopped guest for the patch, and stop it afterwards.
     type: bool
   bake_seconds:
-    description: Seconds to wait after the script before the target is looked at.
+    description: Seconds to wait after the script before the probes run.
     type: int
   hooks:
-    description: Scripts that are run before or after.
+    description: Scripts to run before or after the patch.
     type: list
     elements: dict
     suboptions:
       stage:
-        description: When.
+        description: When the hook runs.
         type: str
         choices: [pre, post]
         required: true
       script_id:
-        description: Which script.
+        description: ID of the script.
         type: str
         required: true
       args:
@@ -88,19 +88,19 @@ options:
         type: list
         elements: str
       timeout_seconds:
-        description: Seconds it may take.
+        description: Time limit in seconds.
         type: int
       on_failure:
-        description: What its failure means.
+        description: What happens if the hook fails.
         type: str
         choices: [must-succeed, ignore, always]
   probes:
-    description: What must be true of the target afterwards. Only the fields of its kind count.
+    description: Health checks of the target after the patch. Each probe uses only the fields of its kind.
     type: list
     elements: dict
     suboptions:
       kind:
-        description: What is looked at.
+        description: The kind of probe.
         type: str
         choices: [unit, tcp, http, command, load, services]
         required: true
@@ -108,31 +108,31 @@ options:
         description: The systemd unit that must be active.
         type: str
       host:
-        description: Address to connect to; the target itself unless given.
+        description: Address to connect to. Defaults to the target itself.
         type: str
       port:
         description: The port that must accept connections.
         type: int
       url:
-        description: The page that must answer.
+        description: The URL that must respond.
         type: str
       path:
-        description: The page on O(probes[].port), where no O(probes[].url) is given.
+        description: The path on O(probes[].port), if O(probes[].url) is not set.
         type: str
       status:
-        description: The status with which it must answer; any below 400 unless given.
+        description: The expected HTTP status. Defaults to any below 400.
         type: int
       body:
-        description: What must stand in the answer.
+        description: Text that the response must contain.
         type: str
       argv:
-        description: The command that must end with 0, and its arguments.
+        description: The command that must exit with 0, and its arguments.
         type: list
         elements: str
       most:
-        description: The load of one minute per CPU, at most.
+        description: Maximum one-minute load average per CPU.
         type: float
       timeout_seconds:
-        description: Seconds one look may take.
+        description: Time limit of one check in seconds.
         type: int
 """

@@ -10,7 +10,7 @@ from ansible.errors import AnsibleFilterError
 
 
 def package_changes(orders, security=None, action=None, names=None):
-    """Return the packages of one or many orders, or of results of tasks, one after the other."""
+    """Return the packages of orders or task results as one list."""
     if isinstance(orders, Mapping):
         orders = [orders]
     if not isinstance(orders, (list, tuple)):
@@ -41,5 +41,5 @@ class FilterModule:
     """Filters of this collection."""
 
     def filters(self):
-        """Return them by name."""
+        """Return the filters by name."""
         return {"package_changes": package_changes}

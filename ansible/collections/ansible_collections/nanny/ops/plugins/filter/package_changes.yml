@@ -4,16 +4,16 @@ DOCUMENTATION:
   short_description: Packages that orders changed
   version_added: 0.1.0
   description:
-    - Returns the packages of orders, one after the other, each with the order and the target that it belongs to.
+    - Returns the packages of orders as one list, each with its order and target.
   author:
     - The authors of nanny-ops (@nanny-ops)
   options:
     _input:
-      description: An order, what M(nanny.ops.operation) registered, also in a loop, or a list of these.
+      description: An order, a registered result of M(nanny.ops.operation), also from a loop, or a list of these.
       type: raw
       required: true
     security:
-      description: Only security updates, or only what is none or of which nobody knows it.
+      description: If true, only security updates; if false, only other updates and those of unknown kind.
       type: bool
     action:
       description: Only this action, such as V(upgrade).

@@ -9,8 +9,8 @@ name: fleet
 short_description: Hosts with an agent, and their guests
 version_added: 0.1.0
 description:
-  - Asks the control plane for all hosts with an agent and for their guests, two thousand with each request.
-  - Everything that is known of a host is in its variable C(nanny), further reported details in C(nanny.facts).
+  - Gets all hosts with an agent and their guests from the control plane, 2000 per request.
+  - All data about a host is in its variable C(nanny), with further reported details in C(nanny.facts).
   - An order for it needs C(nanny.agent_id) and C(nanny.vmid).
 author:
   - The authors of nanny-ops (@nanny-ops)
@@ -25,13 +25,13 @@ options:
     required: true
     choices: [nanny.ops.fleet]
   kinds:
-    description: What to take in.
+    description: The kinds of hosts to include.
     type: list
     elements: str
     choices: [host, lxc, qemu]
     default: [host, lxc, qemu]
   templates:
-    description: Whether to take in templates, in which nothing runs.
+    description: Whether to include templates, which do not run.
     type: bool
     default: false
   facts:
@@ -40,16 +40,16 @@ options:
     default: true
   group_prefix:
     description:
-      - What the names of groups begin with.
-      - There are groups by kind, node, cluster, tag, pool, operating system, status and state of upkeep, and one of
-        what must be restarted, such as C(nanny_lxc), C(nanny_node_pve1), C(nanny_tag_web), C(nanny_restart_required).
+      - Prefix of the group names.
+      - There are groups by kind, node, cluster, tag, pool, operating system, status and patch status, and one for hosts
+        that need a restart, such as C(nanny_lxc), C(nanny_node_pve1), C(nanny_tag_web), C(nanny_restart_required).
       - C(nanny_unreachable) has the hosts to which nothing may connect.
     type: str
     default: nanny_
   connection:
     description:
       - How Ansible connects to guests.
-      - V(address) connects to the first address of a guest that is known.
+      - V(address) connects to the guest's first known address.
       - V(proxmox_pct_remote) runs commands in containers by C(pct) over SSH to their node, which needs the collection
         C(community.proxmox). Virtual machines are reached by their address.
       - V(none) sets nothing.
@@ -84,15 +84,15 @@ from ansible.errors import AnsibleParserError
 from ansible.plugins.inventory import BaseInventoryPlugin, Cacheable, Constructable
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError, control_plane
 
-#: Rows that are asked for at once.
+#: Rows per request.
 PAGE = 2000
-#: Names that Ansible has for the controller: a guest called so would get what is delegated there.
+#: Ansible's names for the controller: a guest with such a name would receive delegated tasks.
 LOCAL = ("localhost", "127.0.0.1", "::1")
-#: What every machine may be called. Machines choose their own names, and ssh takes one that begins with a dash for
-#: an option, such as a command to run on the controller.
+#: Names that are safe to use. Machines choose their own names, and ssh treats one that begins with a dash as an
+#: option, which could run a command on the controller.
 SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\Z")
-#: Without an address Ansible would look for a machine of the host's name, which may be somebody else's. These arguments
-#: come before all others, and replace ControlPersist, with which ssh hides what a ProxyCommand says.
+#: Without an address Ansible would resolve the host's name, which may be somebody else's machine. These arguments
+#: come before all others and replace ControlPersist, with which ssh hides the output of a ProxyCommand.
 UNREACHABLE_VARS = {
     "ansible_ssh_args": (
         "-o ProxyCommand='sh -c \"echo This host has an address for documentation, so nothing connects to it. >&2\"'"
@@ -108,11 +108,11 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
     NAME = "nanny.ops.fleet"
 
     def verify_file(self, path):
-        """Take files that name this plugin and end as such files do."""
+        """Accept only files named like this plugin's inventory files."""
         return super().verify_file(path) and path.endswith(("nanny.yml", "nanny.yaml"))
 
     def parse(self, inventory, loader, path, cache=True):
-        """Read the file, ask or look into the cache, and fill the inventory."""
+        """Read the file, get the hosts from the cache or the control plane, and fill the inventory."""
         super().parse(inventory, loader, path)
         self._read_config_data(path)
         rows = self._rows(self.get_cache_key(path), cache)
@@ -154,7 +154,7 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
             self._construct(name, row, options)
 
     def _group(self, word, options):
-        """Add the group of a word, whose name is looked at once: most words come again with each host."""
+        """Add a group and cache its sanitized name, since most groups recur for each host."""
         options.groups[word] = self.inventory.add_group(self._sanitize_group_name(options.prefix + word))
         return options.groups[word]
 
@@ -166,7 +166,7 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
 
 
 class _Options:
-    """The options that are looked at for each host, read once; and the groups that there are, by their word."""
+    """The options used for each host, read once, and the existing groups by unprefixed name."""
 
     def __init__(self, plugin):
         read = plugin.get_option
@@ -178,7 +178,7 @@ class _Options:
 
 
 def connection(row, method):
-    """Return the variables by which Ansible connects to a host, or is kept from it."""
+    """Return the variables that let Ansible connect to a host, or prevent it."""
     if row.get("unreachable_reason") and method != "none":
         return UNREACHABLE_VARS
     if method == "proxmox_pct_remote" and row["kind"] == "lxc":
@@ -191,9 +191,9 @@ def connection(row, method):
 
 
 def unique_names(rows):
-    """Yield each row with a name of its own.
+    """Yield each row with a unique name.
 
-    What shares its name, is called as the controller, or has no plain name, gets its number.
+    The ID is appended to duplicate names, names of the controller, and unsafe names.
     """
     hosts = Counter(row["name"] for row in rows if row["kind"] == "host")
     guests = Counter(row["name"] for row in rows if row["kind"] != "host")

@@ -1,22 +1,22 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Lookup of what became of orders."""
+"""Look up the results of orders."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: report
-short_description: What became of patches
+short_description: Results of patches
 version_added: 0.1.0
 description:
-  - Returns patch orders with their packages and their reports, by their ids or the newest for a target.
+  - Returns patch orders with their packages and reports, by ID or the newest one for a target.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
   - nanny.ops.control_plane.plugin
 options:
   _terms:
-    description: Ids of orders. Without any, the newest order that fits the options.
+    description: IDs of orders. Without any, the newest order that matches the options.
     type: list
     elements: str
   agent_id:
@@ -26,25 +26,25 @@ options:
     description: The guest.
     type: int
   mode:
-    description: What kind of order.
+    description: The mode of the order.
     type: str
     choices: [apply, dry-run]
   status:
-    description: How it must stand.
+    description: The status of the order.
     type: str
     choices: [pending, delivered, running, completed, failed, cancelled, expired]
 """
 
 EXAMPLES = r"""
 ---
-- name: What became of the last patch of this guest?
+- name: Show the result of this guest's last patch
   ansible.builtin.debug:
     msg: "{{ lookup('nanny.ops.report', agent_id=nanny.agent_id, vmid=nanny.vmid, mode='apply').outcome }}"
 """
 
 RETURN = r"""
 _raw:
-  description: The orders, each with V(outcome), V(package_list) and V(report); none where none fits.
+  description: The orders, each with V(outcome), V(package_list) and V(report); empty if none matches.
   type: list
   elements: dict
 """
@@ -58,10 +58,10 @@ FILTERS = ("agent_id", "vmid", "mode", "status")
 
 
 class LookupModule(LookupBase):
-    """Looks orders up."""
+    """Looks up orders."""
 
     def run(self, terms, variables=None, **kwargs):
-        """Return the orders that are meant."""
+        """Return the selected orders."""
         self.set_options(var_options=variables, direct=kwargs)
         try:
             plane = control_plane({name: self.get_option(name) for name in CONNECTION})

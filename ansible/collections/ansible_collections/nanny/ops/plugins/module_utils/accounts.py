@@ -1,10 +1,10 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""People's accounts: which one is meant, and what of it is otherwise than it should be."""
+"""Find a user account and compare it with the requested options."""
 
 from __future__ import annotations
 
-#: What a diff shows of an account.
+#: The fields of an account in a diff.
 DIFF_FIELDS = ("email", "name", "is_admin", "roles", "disabled")
 
 
@@ -15,12 +15,12 @@ def account_of(plane, email):
 
 
 def to_diff(account):
-    """Return what a diff shows of an account."""
+    """Return an account's fields for a diff."""
     return {name: account[name] for name in DIFF_FIELDS}
 
 
 def plan_changes(options, account):
-    """Return what must be asked for, so that an account is as the options say, and what a diff then shows."""
+    """Return the request that applies the options to an account, and the resulting diff fields."""
     body, after = {}, to_diff(account)
     for name in ("name", "disabled"):
         if options[name] not in (None, account[name]):
@@ -34,7 +34,7 @@ def plan_changes(options, account):
 
 
 def _id_of(account, team):
-    """Return the id of a team that is named, where the account is in it."""
+    """Resolve a team's name to its ID if the account is a member."""
     return {name: key for key, name in account.get("team_names", {}).items()}.get(team, team)
 
 

@@ -21,7 +21,7 @@ def connection_spec():
 
 
 def run(work, spec, check=True, **rules):
-    """Make the module, let ``work`` do it and end; whatever the control plane refuses is a failure that says why.
+    """Create the module, run ``work`` and exit; an error of the control plane fails the task with its message.
 
     ``work`` takes the module and a control plane and returns the module's result.
     """

@@ -1,19 +1,19 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Everything that this collection asks of the control plane: the addresses, what is sent and what is read.
+"""All API calls of this collection: their paths, and the fields that are sent and read.
 
-A test compares each line with the OpenAPI document of the control plane, and the client refuses what stands in none.
+A test compares each line with the OpenAPI document of the control plane, and the client refuses unlisted fields.
 """
 
 from __future__ import annotations
 
 from collections import namedtuple
 
-#: One thing to ask. ``query`` and ``sends`` are names that may be sent, ``reads`` those of an answer (of a list: of one
-#: of its items) that plugins look at; they hand everything else on as it came.
+#: One call. ``query`` and ``sends`` are the names that may be sent, ``reads`` the fields of a response (for a list, of
+#: an item) that plugins use; all others are passed on unchanged.
 Call = namedtuple("Call", ["method", "path", "query", "sends", "reads"])
 
-#: Names of a patch order, beside the agent and the guest.
+#: Fields of a patch order, besides the agent and the guest.
 ORDER = (
     "mode",
     "as_shown",
@@ -68,16 +68,16 @@ ROLLOUT_TERMS = (
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
 ROLLOUT = ("name", "window", "until", "plan_hash", "team_id", *ROLLOUT_TERMS)
-#: Names of a reboot, beside the agent and the guest.
+#: Fields of a reboot, besides the agent and the guest.
 REBOOT = ("reason", "timeout_seconds", "expires_at", "force")
 #: Fields of an investigation, beside the agent and the guest.
 INVESTIGATION = ("issue", "priority", "timeout_seconds", "expires_at")
-#: Names of a token for a fleet, and of one for automation or an agent.
+#: Fields of an enrolment token, and of an API or agent token.
 ENROLLMENT = ("name", "max_uses", "expires_in", "ranges", "tags", "team_id")
 OWN = ("name", "kind", "scopes", "agent_id", "expires_in", "team_id")
-#: Names of an exception.
+#: Fields of an exception.
 EXCEPTION = ("package", "reason", "scope", "tag", "agent_id", "guest_id", "expires_at")
-#: Names of a report of a play.
+#: Fields of a play report.
 PLAY = (
     "playbook",
     "check",

@@ -1,9 +1,9 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one client of the control plane: every plugin of this collection asks through it.
+"""The HTTP client that all plugins of this collection use for the control plane.
 
-It knows nothing of modules, so that inventory, lookup and callback plugins use it too. No redirect is followed and no
-token travels unencrypted, except on the machine itself.
+It does not depend on AnsibleModule, so inventory, lookup and callback plugins use it too. Redirects are not followed,
+and tokens are sent unencrypted only on loopback.
 """
 
 from __future__ import annotations
@@ -21,57 +21,57 @@ from ansible.module_utils.urls import Request
 from ansible_collections.nanny.ops.plugins.module_utils import text
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS
 
-#: Statuses of answers that may be other ones later.
+#: Statuses of temporary failures.
 TRANSIENT = frozenset({408, 425, 429, 500, 502, 503, 504})
-#: Those that say that nothing was done, so that even what must not be done twice may be asked again.
+#: Statuses of requests that were not processed, so that even non-idempotent ones may be retried.
 NOT_PROCESSED = frozenset({425, 429, 503})
-#: Seconds of the first pause between two tries, doubled each time, and of the longest.
+#: First and maximum delay between attempts in seconds; it doubles each time.
 FIRST_PAUSE, MAX_PAUSE = 1.0, 32.0
-#: Bytes of an answer that are read.
+#: Maximum size of a response in bytes.
 CAP = 64 * 1024 * 1024
-#: Rows that a list gives at once.
+#: Rows per request.
 PAGE = 500
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
-#: What to do about an answer, by its status.
+#: Advice for an error, by its status.
 ADVICE = {
-    401: "Give a token that is valid: 'nanny-ops token add' makes one; it is read from 'token' or NANNY_OPS_TOKEN.",
-    403: "The token lacks a scope, or its owner a role, for this; 'nanny-ops token list' shows the scopes.",
-    404: "Look whether the name is right, and whether it belongs to a team of the token's owner.",
-    409: "Look at what is there already, or wait until it has ended.",
-    429: "Ask less often, or with fewer forks.",
+    401: "Set 'token' or NANNY_OPS_TOKEN to a valid token; 'nanny-ops token add' creates one.",
+    403: "The token lacks a required scope, or its owner a role; 'nanny-ops token list' shows the scopes.",
+    404: "Check the name, and that it belongs to a team of the token's owner.",
+    409: "Check what already exists, or wait until it has ended.",
+    429: "Send fewer requests, or use fewer forks.",
     503: "Wait until the control plane is ready; see GET /health/ready.",
 }
 
 
 class ControlPlaneError(Exception):
-    """The control plane refused, or could not be asked; ``status`` is 0 where there was no answer."""
+    """The control plane refused or is unreachable; ``status`` is 0 if there was no response."""
 
     def __init__(self, message, status=0, code="", details=None):
-        """Keep the sentence for people and what programs look at."""
+        """Store the message and the machine-readable fields."""
         super().__init__(message)
         self.status, self.code, self.details = status, code, details or {}
 
     def to_result(self):
-        """Return what a module says beside the sentence."""
+        """Return the fields that a module reports beside the message."""
         return {"status": self.status, "code": self.code, "details": self.details}
 
 
 def make_context(**given):
-    """Return whom to trust as Ansible does; Python 3.13 by itself refuses private CAs without keyUsage."""
+    """Return Ansible's TLS context; by default Python 3.13 refuses private CAs without keyUsage."""
     context = urls.make_context(**given)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
 class Opener:
-    """Opens addresses as Ansible does, all with what was read once of whom to trust: that takes 30 ms."""
+    """Opens URLs as Ansible does, but reuses one TLS context, which takes 30 ms to create."""
 
     def __init__(self, ca_file=None, validate_certs=True):
-        """Read nothing yet."""
+        """Store the settings; the context is created on first use."""
         self._ca_file, self._validate_certs, self._context = ca_file, validate_certs, None
 
     def __call__(self, url, method, **options):
-        """Return an answer to read. Raises OSError, HTTPError and URLError."""
+        """Return a response. Raises OSError, HTTPError and URLError."""
         if self._context is None:
             self._context = self._make_context(url.startswith("https:"))
         return Request().open(method, url, context=self._context, **options)
@@ -84,7 +84,7 @@ class Opener:
 
 
 class ControlPlane:
-    """Speaks with one control plane for one token."""
+    """A client for one control plane and one token."""
 
     def __init__(
         self,
@@ -99,9 +99,9 @@ class ControlPlane:
         jitter=random.random,
         clock=time.monotonic,
     ):
-        """Take the address and the token; ``timeout`` is for one try, in seconds.
+        """Store the URL and the token; ``timeout`` is per attempt, in seconds.
 
-        Raises ControlPlaneError for an address over which a token must not travel.
+        Raises ControlPlaneError for a URL that is unsafe for a token.
         """
         self.url = _check_url(url)
         self._token, self._timeout, self._tries = token, timeout, tries
@@ -109,21 +109,21 @@ class ControlPlane:
         self._sleep, self._jitter, self.clock = sleep, jitter, clock
 
     def ask(self, name, body=None, query=None, key="", repeat=None, **places):
-        """Make one call of the catalogue and return its answer; ``places`` fill its address.
+        """Make a call of the catalogue and return its response; ``places`` are the path parameters.
 
-        ``key`` is an Idempotency-Key. ``repeat`` says whether twice is as good as once, so that a call whose answer was
-        lost is made again; by default that holds for what has a key and what only asks.
+        ``key`` is an Idempotency-Key. ``repeat`` says whether the call is idempotent and may be retried after a lost
+        response; by default that holds for calls with a key and for all methods but POST.
         """
         return self._decode(self._call(name, body, query, key, repeat, places))
 
     def text(self, name, query=None, **places):
-        """Do the same where the answer is plain text."""
+        """Like :meth:`ask`, for a plain-text response."""
         return self._call(name, None, query, "", None, places).decode("utf-8", "replace")
 
     def every(self, listing, most=None, page=PAGE, places=None, **query):
-        """Return the rows of a list, ``page`` of them with each request, ``most`` at the most.
+        """Return at most ``most`` rows of a list, ``page`` per request.
 
-        ``places`` fill the list's address.
+        ``places`` are the path parameters.
         """
         rows, total = [], 1
         while len(rows) < (total if most is None else min(most, total)):
@@ -147,7 +147,7 @@ class ControlPlane:
         return self.raw(call.method, path, given, body, headers, again)
 
     def raw(self, method, path, query=None, body=None, headers=None, repeat=True):
-        """Return the bytes of an answer. Raises ControlPlaneError, after as many tries as make sense."""
+        """Return the body of a response. Raises ControlPlaneError when retries are exhausted or pointless."""
         url = self.url + path + _query(query)
         data = None if body is None else json.dumps(body).encode()
         sent = {"Accept": "application/json", "Authorization": "Bearer " + self._token, **(headers or {})}
@@ -182,7 +182,7 @@ class ControlPlane:
         )
         content = answer.read(CAP + 1)
         if len(content) > CAP:
-            raise ValueError("the answer has more than %d bytes" % CAP)
+            raise ValueError("the response has more than %d bytes" % CAP)
         return content
 
     def _decode(self, raw):
@@ -190,21 +190,21 @@ class ControlPlane:
             return json.loads(raw) if raw else {}
         except ValueError as error:
             raise ControlPlaneError(
-                "%s answers with something that is not JSON. Is this a control plane of nanny-ops?" % self.url
+                "%s did not respond with JSON. Is this a control plane of nanny-ops?" % self.url
             ) from error
 
     def _unreachable(self, broken):
         reason = getattr(broken, "reason", None) or broken
-        hint = "Look whether it runs and can be reached from here."
+        hint = "Check that it is running and reachable from this host."
         if "CERTIFICATE_VERIFY_FAILED" in str(reason):
-            hint = "Its certificate is not trusted here: name the authority that signed it in 'ca_file'."
+            hint = "Its certificate is not trusted here: set 'ca_file' to the CA that signed it."
         return ControlPlaneError("No answer from %s: %s. %s" % (self.url, reason, hint), code="unreachable")
 
 
 def control_plane(options):
-    """Return the control plane that options name. Raises ControlPlaneError for an option that cannot be."""
+    """Return a client for the options. Raises ControlPlaneError for an invalid option."""
     if not options.get("token"):
-        raise ControlPlaneError("A token is needed: give it with 'token' or in NANNY_OPS_TOKEN.")
+        raise ControlPlaneError("A token is required: set 'token' or NANNY_OPS_TOKEN.")
     if options["request_timeout"] < 1 or options["request_tries"] < 1:
         raise ControlPlaneError("'request_timeout' and 'request_tries' must be at least 1.")
     return ControlPlane(
@@ -218,20 +218,20 @@ def control_plane(options):
 
 
 def segment(word):
-    """Return a word as one part of an address."""
+    """Quote a value as one path segment."""
     return quote(str(word), safe="")
 
 
 def _check_url(url):
     if not url:
-        raise ControlPlaneError("Say where the control plane is: with 'url' or in NANNY_OPS_URL.")
+        raise ControlPlaneError("The control plane's URL is required: set 'url' or NANNY_OPS_URL.")
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ControlPlaneError("'%s' is not an address such as https://ops.example.com:8443." % url)
     if parts.username or parts.password:
-        raise ControlPlaneError("The address holds a password; take it out and use a token.")
+        raise ControlPlaneError("The address contains a password; remove it and use a token.")
     if parts.scheme == "http" and parts.hostname not in LOOPBACK:
-        raise ControlPlaneError("A token must not travel unencrypted: use https:// for %s." % parts.hostname)
+        raise ControlPlaneError("A token must not be sent unencrypted: use https:// for %s." % parts.hostname)
     return url.rstrip("/")
 
 
@@ -257,7 +257,7 @@ def _never_sent(broken):
 
 
 def _retry_after(refused):
-    """Return the seconds that Retry-After asks to wait: a number, or a date that counts from the answer's own."""
+    """Return the seconds of Retry-After: a number, or a date relative to the response's Date."""
     headers = refused.headers or {}
     after = headers.get("Retry-After", "")
     if after.isdigit():
@@ -280,7 +280,7 @@ def _pause(tried, after, jitter):
 
 
 def _refusal(method, path, refused):
-    """Return the control plane's own sentence with what to do next; a proxy's answer has only its status."""
+    """Return an error with the control plane's message and advice; a proxy's response has only its status."""
     try:
         error_body = json.loads(refused.read(CAP))
     except (ValueError, OSError):

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What was begun and what is done, one file for each piece of work: it survives any kill, and nothing is done twice."""
+"""Record started and completed work, one file each, so that it survives kills and is not repeated."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ import os
 import re
 import time
 
-#: What a key may look like: it is the name of a file.
+#: A valid key; it is used as a file name.
 KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}\Z")
 DAY = 24 * 3600
-#: Where ansible-runner names the directory of a run.
+#: The variable in which ansible-runner names a run's directory.
 RUN = "AWX_ISOLATED_DATA_DIR"
 
 
 class LedgerError(Exception):
-    """The ledger cannot be used so."""
+    """The ledger cannot be used as requested."""
 
 
 def owner_of(pid, run="", proc="/proc"):
-    """Return what a playbook can be known by, also after its machine's restart.
+    """Return an identity of a playbook's process that is unique across reboots.
 
-    ``run`` is the directory that ansible-runner gives each run, and ``RUN`` in the environment of its processes names:
-    a module may work on for a while when the playbook itself was killed.
+    ``run`` is the directory that ansible-runner gives each run and sets as ``RUN`` for its processes: a module may
+    keep running after the playbook was killed.
     """
     return {"boot": _boot(proc), "namespace": _namespace(proc), "pid": pid, "start": _start(pid, proc), "run": run}
 
 
 def is_running(owner, proc="/proc"):
-    """Check if anything of a playbook still runs; one of another boot or namespace of processes counts as gone."""
+    """Return whether any process of a playbook still runs; one of another boot or PID namespace counts as gone."""
     if owner.get("boot") != _boot(proc) or owner.get("namespace") != _namespace(proc):
         return False
     if owner["start"] is not None and owner["start"] == _start(owner["pid"], proc):
@@ -44,14 +44,14 @@ class Ledger:
     """One piece of work below a directory."""
 
     def __init__(self, directory, key):
-        """Name the work. Raises LedgerError for a key that is no name of a file."""
+        """Select the work by its key. Raises LedgerError if the key is not a valid file name."""
         if not KEY.match(key):
-            raise LedgerError("'%s' cannot be a key: 128 letters, digits, dots, dashes and underscores at most" % key)
+            raise LedgerError("'%s' is not a valid key: use at most 128 letters, digits, '.', '-' and '_'" % key)
         self.key, self._directory = key, directory
         self._path = os.path.join(directory, key + ".json")
 
     def claim(self, owner):
-        """Take the work; return ``new``, ``resumed`` for what was begun and left, ``mine``, ``busy`` or ``done``."""
+        """Claim the work; return ``new``, ``resumed`` for abandoned work, ``mine``, ``busy`` or ``done``."""
         os.makedirs(self._directory, mode=0o700, exist_ok=True)
         with self._locked():
             entry = self._read()
@@ -66,13 +66,13 @@ class Ledger:
             return "resumed" if entry else "new"
 
     def finish(self):
-        """Note that the work is done; return whether that is new. Raises LedgerError where nobody has begun it."""
+        """Mark the work as done; return whether that is a change. Raises LedgerError if it was never started."""
         if not os.path.isdir(self._directory):
-            raise LedgerError("nobody has begun %s" % self.key)
+            raise LedgerError("%s was never started" % self.key)
         with self._locked():
             entry = self._read()
             if not entry:
-                raise LedgerError("nobody has begun %s" % self.key)
+                raise LedgerError("%s was never started" % self.key)
             self._write({"state": "done"})
             return entry["state"] != "done"
 
@@ -81,7 +81,7 @@ class Ledger:
         return self._read().get("state") == "done"
 
     def prune(self, days):
-        """Remove what was done longer ago."""
+        """Remove records of work that was completed more than ``days`` ago."""
         oldest = time.time() - days * DAY
         for entry in os.scandir(self._directory):
             if entry.name.endswith(".json") and entry.stat().st_mtime < oldest and _state(entry.path) == "done":
@@ -89,7 +89,7 @@ class Ledger:
 
     @contextlib.contextmanager
     def _locked(self):
-        """Keep everybody else out for a moment; the kernel ends that with the process."""
+        """Hold the directory's lock; the kernel releases it when the process ends."""
         with open(os.path.join(self._directory, ".lock"), "ab") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
@@ -101,7 +101,7 @@ class Ledger:
         except FileNotFoundError:
             return {}
         except ValueError:
-            raise LedgerError("%s is no file of this ledger" % self._path) from None
+            raise LedgerError("%s is not a valid ledger file" % self._path) from None
 
     def _write(self, record):
         fresh = self._path + ".new"
@@ -132,7 +132,7 @@ def _namespace(proc):
 
 
 def _start(pid, proc):
-    """Return when a process began, in ticks since the machine was started; None where there is none, or its remains."""
+    """Return a process's start time in ticks since boot; None if it is gone or a zombie."""
     try:
         with open(os.path.join(proc, str(pid), "stat"), encoding="utf-8", errors="replace") as file:
             fields = file.read().rpartition(")")[2].split()

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""An order on its way: who carries it out, whether it has ended, what it came to."""
+"""Find an order's agent, wait for the order, and show its result."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ GOOD = ("ok", "nothing_to_do")
 
 
 def agent_of(plane, agent_id, hostname):
-    """Return the agent with an id or the one of a host. Raises ControlPlaneError where there is none, or several."""
+    """Return an agent by ID or host name. Raises ControlPlaneError unless exactly one matches."""
     if agent_id:
         return plane.ask("agent", agent_id=agent_id)
     known = plane.every("agents", hostname=hostname)
@@ -21,12 +21,12 @@ def agent_of(plane, agent_id, hostname):
         raise ControlPlaneError("There is no agent on a host '%s' in the teams of this token." % hostname)
     if len(trusted) > 1:
         ids = ", ".join(sorted(agent["agent_id"] for agent in trusted))
-        raise ControlPlaneError("Several agents are on hosts named '%s': say which by its id: %s." % (hostname, ids))
+        raise ControlPlaneError("Several agents are on hosts named '%s'; choose one by its ID: %s." % (hostname, ids))
     return trusted[0]
 
 
 def body_of(options, names, agent_id):
-    """Return the request for an order: what was given of ``names``, for an agent and its guest."""
+    """Return the request for an order: the options in ``names`` that are set, the agent and the guest."""
     body = {name: given(options[name]) for name in names if options[name] is not None}
     body["agent_id"] = agent_id
     if options["vmid"] is not None:
@@ -35,9 +35,9 @@ def body_of(options, names, agent_id):
 
 
 def wait(ask, is_over, timeout, clock, sleep, interval=2.0, longest=15.0):
-    """Ask until something is over or ``timeout`` seconds have passed; return the last answer.
+    """Poll until ``is_over`` is true or ``timeout`` seconds have passed; return the last response.
 
-    The pauses grow from ``interval`` to ``longest`` seconds, so that what is quick is heard of soon.
+    The delay grows from ``interval`` to ``longest`` seconds, so that short orders return quickly.
     """
     until, pause = clock() + timeout, interval
     result = ask()
@@ -49,7 +49,7 @@ def wait(ask, is_over, timeout, clock, sleep, interval=2.0, longest=15.0):
 
 
 def has_ended(operation):
-    """Return whether nothing more will come of an order."""
+    """Return whether an order has ended."""
     return operation["status"] not in OPEN
 
 
@@ -60,7 +60,7 @@ def lines(packages, version):
 
 
 def diff_of(operation):
-    """Return what an order changed, or would change, as Ansible shows differences."""
+    """Return an order's package changes as an Ansible diff."""
     packages = operation.get("package_list") or []
     if not packages:
         return {}

@@ -1,13 +1,13 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a play has come to so far: bounded, and without what it hides."""
+"""Record the results of a play, within size limits and without hidden output."""
 
 from __future__ import annotations
 
 from datetime import datetime, timezone
 
-#: Hosts and tasks reported, and so many more tasks that did not succeed; letters of a message, of a diff, and of
-#: all of them together.
+#: Maximum hosts and tasks in a report, and the extra room for unsuccessful tasks; maximum characters of a message, of
+#: a diff, and of all of them together.
 MAX_HOSTS, MAX_TASKS, RESERVE = 5000, 1500, 500
 MAX_MESSAGE, MAX_DIFF, MAX_CHARACTERS = 1000, 8000, 1000000
 MAX_NAME = 255
@@ -15,28 +15,28 @@ COUNTED = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ig
 
 
 class Play:
-    """Gathers what hosts did in one playbook."""
+    """Collects the results of hosts in one playbook."""
 
     def __init__(self, playbook, check, version, clock):
-        """Begin; ``clock`` returns seconds since 1970."""
+        """Start recording; ``clock`` returns seconds since 1970."""
         self._playbook, self._check, self._version, self._clock = playbook, check, version, clock
         self._start_time = clock()
         self._tasks, self._left_out, self._characters = [], 0, 0
         self._running, self._seconds = {}, {}
 
     def start(self, host, task_id):
-        """Note that a host begins a task."""
+        """Record the start of a task on a host."""
         self._running[host, task_id] = self._clock()
 
     def end(self, host, task_id):
-        """Note that a host has done a task; return how many seconds it took."""
+        """Record the end of a task on a host; return its duration in seconds."""
         now = self._clock()
         seconds = max(0.0, now - self._running.pop((host, task_id), now))
         self._seconds[host] = self._seconds.get(host, 0.0) + seconds
         return round(seconds, 3)
 
     def record(self, state, host, task, play, action, seconds, hidden=False, message="", diff=""):
-        """Keep what changed or did not succeed, as long as there is room; of what is hidden, its name."""
+        """Record a changed or unsuccessful task, up to the limit; for a hidden one only its name."""
         if len(self._tasks) >= MAX_TASKS + (0 if state == "changed" else RESERVE):
             self._left_out += 1
             return
@@ -54,7 +54,7 @@ class Play:
         self._tasks.append(task_entry)
 
     def report(self, recap):
-        """Return what is sent; ``recap`` maps a host to its counts, as Ansible gives them."""
+        """Return the report; ``recap`` maps each host to Ansible's counts."""
         names = sorted(recap)[:MAX_HOSTS]
         hosts = {
             host[:MAX_NAME]: dict(
@@ -80,7 +80,7 @@ class Play:
 
 
 def since(recap, before):
-    """Return counts without what was counted before: Ansible counts on where several playbooks are run at once."""
+    """Subtract earlier counts: Ansible's totals accumulate when one command runs several playbooks."""
     rest = {}
     for host, counts in recap.items():
         earlier = before.get(host, {})
@@ -91,7 +91,7 @@ def since(recap, before):
 
 
 def message_of(result):
-    """Return why a task did not succeed: its own word, of a loop that of the first item which failed."""
+    """Return a failed task's message; for a loop, that of the first failed item."""
     for item in _items(result):
         if isinstance(item, dict) and (item.get("failed") or item.get("unreachable")):
             return str(item.get("msg") or "")
@@ -99,7 +99,7 @@ def message_of(result):
 
 
 def diffs_of(result):
-    """Return the differences that a task reports, of a loop those of each item that is not hidden."""
+    """Return a task's diffs; for a loop, those of all items that are not hidden."""
     diffs = []
     for item in _items(result) or [result]:
         diff = item.get("diff") if isinstance(item, dict) and not is_hidden(item) else None
@@ -108,7 +108,7 @@ def diffs_of(result):
 
 
 def is_hidden(result):
-    """Return whether a play does not want this result to be seen."""
+    """Return whether a result is hidden by no_log."""
     return bool(result.get("_ansible_no_log")) or "censored" in result
 
 

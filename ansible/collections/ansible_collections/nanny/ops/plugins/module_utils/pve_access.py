@@ -1,16 +1,16 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Access to Proxmox VE as it should be: roles, a user, a token and grants, compared with what is there.
+"""Compare the desired roles, user, token and grants in Proxmox VE with the current ones.
 
-Nothing here speaks with anybody: what was found comes in, and what to ask goes out.
+This module does no I/O: it takes the current state and returns the requests to send.
 """
 
 from __future__ import annotations
 
 from collections import namedtuple
 
-#: What may be allowed -> the privileges that it takes. VM.Snapshot lets its holder set back, too; whoever has a
-#: GuestAgent.Unrestricted needs no other privilege of guest agents.
+#: The privileges that each permission requires. VM.Snapshot also allows rollbacks; VM.GuestAgent.Unrestricted
+#: includes the other privileges for guest agents.
 PERMISSIONS = {
     "look": ("Datastore.Audit", "Pool.Audit", "Sys.Audit", "VM.Audit"),
     "updates": ("Sys.Modify",),
@@ -21,10 +21,10 @@ PERMISSIONS = {
     "power": ("VM.PowerMgmt",),
     "machines": ("VM.GuestAgent.Unrestricted",),
 }
-#: On / and /access it would let its holder write roles, so it stands in a role of its own, on nodes alone.
+#: On / and /access this would allow changing roles, so it has a role of its own, granted only on nodes.
 ON_NODES = "updates"
 DAY = 86400
-#: Seconds that two clocks may differ.
+#: Allowed clock skew in seconds.
 SLACK = 3600
 
 #: ``roles`` maps names to privileges; ``grants`` are rows (path, role, propagate) for the user and for its token.
@@ -32,44 +32,44 @@ DesiredAccess = namedtuple("DesiredAccess", ["user", "token", "roles", "grants",
 #: ``user`` and ``token`` are what Proxmox VE reports, None where there is none; ``grants`` are rows (path, role,
 #: propagate, who); ``others`` are further tokens of the user.
 CurrentAccess = namedtuple("CurrentAccess", ["roles", "user", "token", "grants", "others"])
-#: How long the token lives and when it is replaced: days or 0 for ever, days left, at once.
+#: The token's lifetime in days (0 for no expiry), the remaining days at which it is renewed, and whether to rotate now.
 Lifetime = namedtuple("Lifetime", ["days", "renew_days", "rotate"])
-#: One request, and a sentence for each thing that it changes.
+#: One request, and a description of each change that it makes.
 Step = namedtuple("Step", ["descriptions", "method", "path", "parameters"])
 
 
-def privileges(works, release):
-    """Return the privileges for works as a release calls them: before 9 one was for all that guest agents do."""
-    names = {privilege for work in works for privilege in PERMISSIONS[work]}
+def privileges(permissions, release):
+    """Return the privileges for permissions in a release; before 9, one privilege covered all of the guest agent."""
+    names = {privilege for name in permissions for privilege in PERMISSIONS[name]}
     if int(release.partition(".")[0]) < 9:
         names = {"VM.Monitor" if privilege.startswith("VM.GuestAgent.") else privilege for privilege in names}
     return sorted(names)
 
 
 def desired_access(user, token, role, may, release, guests=("/vms",), storages=("/storage",), comment=""):
-    """Return what has to be there for works in ``may``; whoever does one must be able to look.
+    """Return the desired access for the permissions in ``may``; read access is always included.
 
-    What holds on / is handed on to nothing, so that nothing is held on /access. What holds on /pool holds for guests in
-    pools, so it is granted only with all guests.
+    Grants on / do not propagate, so that none applies to /access. A grant on /pool applies to guests in pools, so it
+    is only made together with all guests.
     """
-    works = {"look", *may}
-    roles = {role: privileges(works - {ON_NODES}, release)}
+    permissions = {"look", *may}
+    roles = {role: privileges(permissions - {ON_NODES}, release)}
     grants = [("/", role, 0)]
     grants += [(path, role, 1) for path in ("/nodes", *storages, *guests)]
     grants += [("/pool", role, 1)] if "/vms" in guests else []
-    if ON_NODES in works:
+    if ON_NODES in permissions:
         roles[role + "Updates"] = privileges((ON_NODES,), release)
         grants.append(("/nodes", role + "Updates", 1))
     return DesiredAccess(user, token, roles, sorted(set(grants)), comment)
 
 
 def role_names(role):
-    """Return the names of all roles that an access with this name may have."""
+    """Return the names of all roles that are derived from this name."""
     return (role, role + "Updates")
 
 
 def plan_present(want, current, lifetime, now):
-    """Return the steps from what is there to what is wanted; ``now`` in seconds of the epoch."""
+    """Return the steps from the current to the desired access; ``now`` in seconds since the epoch."""
     steps = _roles(want, current) + _user(want, current)
     again = _renewal_reason(current, lifetime, now)
     if again:
@@ -83,7 +83,7 @@ def plan_present(want, current, lifetime, now):
 
 
 def plan_absent(want, current, role):
-    """Return the steps that take a token away, and with the last one of the user all of it."""
+    """Return the steps that remove a token, and with the user's last token also the user and its roles."""
     steps = []
     if current.token is not None:
         steps.append(_drop_token(want, ""))
@@ -97,7 +97,7 @@ def plan_absent(want, current, role):
 
 
 def to_diff(current, want):
-    """Return what is there as people read it in a diff."""
+    """Return the current access for a diff."""
     token = _token_id(want)
     return {
         "roles": {name: sorted(held) for name, held in sorted(current.roles.items()) if held is not None},
@@ -111,14 +111,14 @@ def to_diff(current, want):
 
 
 def diff_after_removal(want, current):
-    """Return the same as it is without the token, and without all of it where it was the last one."""
+    """Return the diff's state after the token is removed; it is empty if that was the last token."""
     if current.others:
         return to_diff(current._replace(token=None, grants=_of_user(want, current)), want)
     return to_diff(CurrentAccess({}, None, None, [], []), want)
 
 
 def diff_after(want, current, steps, lifetime, now):
-    """Return the same as it will be: where nothing is to be done, just what is there."""
+    """Return the diff's state after the steps; without steps, the current state."""
     if not steps:
         return to_diff(current, want)
     expire = _expire(lifetime, now)
@@ -172,7 +172,7 @@ def _user(want, current):
 
 
 def _renewal_reason(current, lifetime, now):
-    """Return why a token that is there needs a new secret, empty where it does not."""
+    """Return why an existing token needs a new secret; empty if it does not."""
     if current.token is None:
         return ""
     if lifetime.rotate:
@@ -242,7 +242,7 @@ def _row(path, role, principal, token):
 
 
 def _spare_roles(want, current):
-    """Roles that an earlier wish needed."""
+    """Return the steps that remove roles that are no longer needed."""
     return [
         _drop_role(name) for name, held in sorted(current.roles.items()) if held is not None and name not in want.roles
     ]

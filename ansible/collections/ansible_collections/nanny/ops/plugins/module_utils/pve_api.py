@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The API of Proxmox VE through proxmoxer, as an administrator of its users has it."""
+"""A client of the Proxmox VE API for user administration, based on proxmoxer."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ except ImportError:
     MISSING = traceback.format_exc()
     HTTPAdapter = object
 
-#: Seconds for one answer: without quorum a change is refused only after nine.
+#: Request timeout in seconds; without quorum a change is refused only after 9 s.
 TIMEOUT = 30
 PEM = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 ADVICE = {
-    401: "Look whether the administrator's password or token is right.",
+    401: "Check the administrator's password or token.",
     403: "The administrator needs Sys.Modify on /access, User.Modify on /access/groups, Realm.AllocateUser on "
     "/access/realm/pve and Permissions.Modify on /, as root@pam and the role Administrator have them.",
 }
 
 
 class PveError(Exception):
-    """Proxmox VE refused, or could not be asked."""
+    """Proxmox VE refused or is unreachable."""
 
 
 class Refused(PveError):
@@ -59,11 +59,11 @@ class _VerifyingAdapter(HTTPAdapter):
         super().__init__()
 
     def init_poolmanager(self, *args, **given):
-        """Make the settings of connections."""
+        """Apply the TLS settings to direct connections."""
         super().init_poolmanager(*args, **given, **self._settings())
 
     def proxy_manager_for(self, *args, **given):
-        """Make those of connections through a proxy."""
+        """Apply the TLS settings to connections through a proxy."""
         return super().proxy_manager_for(*args, **given, **self._settings())
 
     def _settings(self):
@@ -76,9 +76,9 @@ class _VerifyingAdapter(HTTPAdapter):
 
 
 class _Session:
-    """What proxmoxer sends requests by; ``headers`` say who asks.
+    """The session for proxmoxer; ``headers`` authenticate the requests.
 
-    Not proxmoxer's own session: logging in with a password, it leaves no choice of how certificates are checked.
+    proxmoxer's own session does not allow choosing how certificates are verified during a password login.
     """
 
     def __init__(self, host, port, verify):
@@ -102,16 +102,16 @@ class _Session:
 
 
 class Pve:
-    """Asks one API; everything raises PveError with a sentence that says what to do."""
+    """A client for one API; all methods raise PveError with advice."""
 
     def __init__(self, url, user, password=None, token_id=None, token_secret=None, verify=True):
-        """Take the address and who asks; ``verify`` is whether, or by which file, its certificate is checked.
+        """Connect and authenticate; ``verify`` is a boolean or the path of a file with trusted certificates.
 
-        The file holds CAs in PEM, or certificates of nodes, which are good for any name.
+        The file holds CAs in PEM, or certificates of nodes, which are accepted for any name.
         """
         parts = urlsplit(url)
         if parts.scheme != "https" or not parts.hostname or parts.username:
-            raise PveError("'%s' is no address of an API; write https://node:8006." % url)
+            raise PveError("'%s' is not a valid API address; write https://node:8006." % url)
         host, port = "[%s]" % parts.hostname if ":" in parts.hostname else parts.hostname, parts.port or 8006
         self.url = "https://%s:%d" % (host, port)
         session = _Session(parts.hostname, port, verify)
@@ -122,15 +122,15 @@ class Pve:
             session.headers.update(self._log_in(user, password))
 
     def _log_in(self, user, password):
-        """Return the headers of somebody who has given a password."""
+        """Log in with a password and return the authentication headers."""
         try:
             ticket = self.ask("post", "access/ticket", username=user, password=password)
         except Refused as refused:
             if refused.status != 401:
                 raise
-            raise PveError("%s does not let the administrator in. %s" % (self.url, ADVICE[401])) from None
+            raise PveError("%s refused the administrator's login. %s" % (self.url, ADVICE[401])) from None
         if ticket.get("NeedTFA"):
-            raise PveError("%s has a second factor: give a token of that user instead of the password." % user)
+            raise PveError("%s has a second factor: use a token of that user instead of the password." % user)
         return {"Cookie": "PVEAuthCookie=" + ticket["ticket"], "CSRFPreventionToken": ticket["CSRFPreventionToken"]}
 
     def ask(self, method, path, /, **given):
@@ -142,7 +142,7 @@ class Pve:
         return str(self.ask("get", "version")["release"])
 
     def read_access(self, user, token, roles):
-        """Return what there is of a user, its token and roles."""
+        """Return the current state of a user, its token and its roles."""
         listed = {row["roleid"]: _split_list(row.get("privs")) for row in self.ask("get", "access/roles")}
         exists = any(row["userid"] == user for row in self.ask("get", "access/users"))
         account = self.ask("get", "access/users/%s" % user) if exists else None
@@ -167,7 +167,7 @@ class Pve:
         except ResourceException as refused:
             raise Refused(_error_message(method, path, refused), refused.status_code) from None
         except requests.exceptions.SSLError as broken:
-            hint = "Its certificate is not trusted: give its own or that of the cluster's CA, /etc/pve/pve-root-ca.pem."
+            hint = "Its certificate is not trusted: supply it, or the cluster's CA, /etc/pve/pve-root-ca.pem."
             raise PveError("No answer from %s: %s. %s" % (self.url, _cause(broken), hint)) from None
         except requests.exceptions.RequestException as broken:
             raise PveError("No answer from %s: %s." % (self.url, _cause(broken))) from None
@@ -183,12 +183,12 @@ def _read_certificates(file):
     except (OSError, ValueError) as broken:
         raise PveError("The certificates in %s cannot be read: %s." % (file, broken)) from None
     if not certificates:
-        raise PveError("There is no certificate in PEM in %s." % file)
+        raise PveError("There is no PEM certificate in %s." % file)
     return certificates
 
 
 def _server_certificate(host, port):
-    """Return the certificate that a server shows to anybody, None where it does not answer."""
+    """Return a server's certificate without verifying it, None if it does not respond."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:

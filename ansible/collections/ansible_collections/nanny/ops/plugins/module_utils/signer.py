@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A person's own Ed25519 key, read where the module runs; only signatures leave it."""
+"""Sign with a user's Ed25519 key, read where the module runs; only signatures leave that host."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ try:
 except ImportError:
     CRYPTOGRAPHY_TRACE = traceback.format_exc()
 
-#: The first line of what is signed, so that a signature of a script is good for nothing else.
+#: The first line of the signed text, so that a script's signature is valid for nothing else.
 PURPOSE = "nanny-ops script v1"
 
 
@@ -27,7 +27,7 @@ class Signer:
     """Signs with the private key of a file."""
 
     def __init__(self, module, path):
-        """Read the key. Raises ControlPlaneError for what is none; ends the module where the library is missing."""
+        """Read the key. Raises ControlPlaneError for an invalid key; fails the module if cryptography is missing."""
         if CRYPTOGRAPHY_TRACE is not None:
             module.fail_json(msg=missing_required_lib("cryptography"), exception=CRYPTOGRAPHY_TRACE)
         try:

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What is said of an order beside its agent and its target: options of modules, with the names of the API."""
+"""Module options of an order besides its agent and target, named as in the API."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ PROBE = {
     "most": {"type": "float"},
     "timeout_seconds": {"type": "int"},
 }
-#: What travels with the order itself; what is not given is left to the control plane.
+#: Sent with the order; omitted options get the control plane's defaults.
 TERMS = {
     "mode": {"type": "str", "choices": ["apply", "dry-run"], "default": "apply"},
     "as_shown": {"type": "str"},

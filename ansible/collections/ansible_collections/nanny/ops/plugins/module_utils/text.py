@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Files that people write, as Linux, Windows and editors save them."""
+"""Decode text files as Linux, Windows and editors save them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import ssl
 import tempfile
 from contextlib import contextmanager
 
-#: What a file begins with, and its encoding; decoding drops the mark.
+#: Byte-order marks and their encodings; decoding drops the mark.
 MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -18,12 +18,12 @@ MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-#: How a certificate in DER begins, as Windows exports one.
+#: The start of a certificate in DER, as Windows exports it.
 DER = re.compile(rb"\x30\x82..\x30[\x81\x82]", re.DOTALL)
 
 
 def decode(content):
-    """Return the text of a file's bytes, its lines ended as Linux ends them. Raises ValueError that names the line."""
+    """Decode a file and convert its line endings to LF. Raises ValueError, which names the line."""
     encoding = next((name for mark, name in MARKS if content.startswith(mark)), "utf-8")
     try:
         return with_lf(content.decode(encoding))
@@ -33,13 +33,13 @@ def decode(content):
 
 
 def with_lf(text):
-    """Return a text without a byte-order mark, its lines ended as Linux ends them."""
+    """Remove a byte-order mark and convert line endings to LF."""
     text = text[1:] if text.startswith("\ufeff") else text
     return text.replace("\r\n", "\n") if "\n" in text else text.replace("\r", "\n")
 
 
 def pem(content):
-    """Return certificates and keys as OpenSSL reads them; what is neither stays as it is."""
+    """Convert certificates and keys to PEM that OpenSSL reads; other content is returned unchanged."""
     if DER.match(content):
         return ssl.DER_cert_to_PEM_cert(content).encode()
     try:
@@ -51,11 +51,11 @@ def pem(content):
 
 @contextmanager
 def readable(path):
-    """Name a file of certificates as OpenSSL reads it: itself, or for a moment a copy."""
+    """Yield the path of a certificate file that OpenSSL can read: the file itself, or a temporary copy."""
     try:
         with open(path, "rb") as file:
             content = file.read()
-    except (OSError, TypeError):  # who opens it says so
+    except (OSError, TypeError):  # reported by the caller that opens it
         content = b""
     plain = pem(content)
     if plain == content:

@@ -1,12 +1,12 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tokens as they should be: one usable one of a name with the wanted settings, or none."""
+"""Ensure that one usable token has a name and the requested settings, or that none has."""
 
 from __future__ import annotations
 
 from collections import namedtuple
 
-#: How tokens of one kind are asked for: names of calls, and which settings distinguish them.
+#: The API calls for one kind of token, and the settings that are compared.
 TokenKind = namedtuple("TokenKind", ["listed", "make", "revoke", "settings"])
 ENROLLMENT_TOKENS = TokenKind(
     "enrollment tokens", "make enrollment token", "revoke enrollment token", ("max_uses", "ranges", "tags")
@@ -15,9 +15,9 @@ TOKENS = TokenKind("tokens", "make token", "revoke token", ("kind", "scopes", "a
 
 
 def ensure(module, plane, noun, wanted):
-    """Make, keep, replace or end tokens as ``state`` says, and return the module's result.
+    """Create, keep, replace or revoke tokens according to ``state``, and return the module's result.
 
-    A token that is there with the wanted settings is kept, and its secret cannot be shown again.
+    An existing token with the requested settings is kept; its secret cannot be shown again.
     """
     options = module.params
     existing = plane.every(noun.listed, name=options["name"])

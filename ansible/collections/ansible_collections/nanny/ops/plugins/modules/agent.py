@@ -1,18 +1,18 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""End the trust in an agent, or the rest of its node."""
+"""Revoke, resume or move an agent."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: agent
-short_description: End the trust in an agent, or the rest of its node, or give it to another team
+short_description: Revoke an agent, resume its node, or move it to another team
 version_added: 0.1.0
 description:
-  - An agent that is revoked is refused everywhere and stops; a person has to enrol it anew.
-  - A node that failed several times in a row is given a rest from orders of batches; O(state=resumed) ends it.
+  - A revoked agent is refused everywhere and stops; a user must enrol it again.
+  - After several failures in a row a node is paused and gets no orders of batches; O(state=resumed) ends the pause.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -20,26 +20,26 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
 options:
   agent_id:
-    description: Which agent, by its id. One of O(agent_id) and O(hostname) is needed.
+    description: ID of the agent. Either O(agent_id) or O(hostname) is required.
     type: str
   hostname:
-    description: Which agent, by the name of its host, where only one agent that is trusted has it.
+    description: Host name of the agent. It must match only one agent that is not revoked.
     type: str
   state:
     description:
-      - V(revoked) ends the trust in the agent and in all of its tokens.
-      - V(resumed) ends the rest of its node, if it has one.
-      - V(moved) gives it to O(team), with all that is known of its machine and guests. Only a signed-in admin of both
-        teams may, since a token of automation works in one.
+      - V(revoked) revokes the agent and all of its tokens.
+      - V(resumed) resumes its node if it is paused.
+      - V(moved) moves it to O(team), with all data about its machine and guests. This requires a signed-in admin of
+        both teams, since an API token is valid in one team only.
     type: str
     choices: [revoked, resumed, moved]
     required: true
   team:
-    description: The team that gets the agent, by name or id.
+    description: Name or ID of the new team.
     type: str
     version_added: 0.2.0
   cluster:
-    description: Whether the other agents of its cluster go along; a cluster belongs to one team.
+    description: Whether to move the other agents of its cluster too; a cluster belongs to one team.
     type: bool
     default: false
     version_added: 0.2.0
@@ -47,17 +47,17 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: A node is taken out of service
+- name: Revoke the agent of a retired node
   nanny.ops.agent:
     hostname: pve3.example.com
     state: revoked
 
-- name: The cause of the failures is found, so orders may go on
+- name: Resume a node after its failures are fixed
   nanny.ops.agent:
     agent_id: "{{ nanny.agent_id }}"
     state: resumed
 
-- name: A machine goes to the team lab
+- name: Move a machine to the team lab
   nanny.ops.agent:
     token: "{{ session.json.access_token }}"
     hostname: pve3.example.com
@@ -68,17 +68,17 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 agent:
-  description: The agent as the control plane shows it.
+  description: The agent as returned by the control plane.
   returned: success
   type: dict
   contains:
     agent_id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: agent-6c0f
     hostname:
-      description: The name of its host.
+      description: Its host name.
       type: str
       returned: always
       sample: pve3.example.com
@@ -88,17 +88,17 @@ agent:
       returned: always
       sample: revoked
     health_status:
-      description: V(healthy), V(stale), V(offline) or V(unknown), judged by its silence.
+      description: V(healthy), V(stale), V(offline) or V(unknown), by the time since its last report.
       type: str
       returned: always
       sample: offline
     team_id:
-      description: The id of its team.
+      description: The ID of its team.
       type: str
       returned: always
       sample: team-default
     features:
-      description: What it can do beside plain orders.
+      description: The optional features that it supports.
       type: list
       elements: str
       returned: always
@@ -135,7 +135,7 @@ def work(module, plane):
 
 
 def _move(module, plane, agent):
-    """Give the agent to a team."""
+    """Move the agent to a team."""
     team = plane.ask("team", team_id=module.params["team"])["id"]
     before, after = {"team_id": agent["team_id"]}, {"team_id": team}
     if before != after and not module.check_mode:

@@ -11,7 +11,7 @@ module: agent_info
 short_description: List agents and their status
 version_added: 0.1.0
 description:
-  - Lists the agents of the teams of the token, or shows one with the policy of its machine.
+  - Lists the agents in the token's teams, or returns one agent with the policy of its machine.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,17 +22,17 @@ options:
     description: Only this agent.
     type: str
   hostname:
-    description: Only agents on a host of this name.
+    description: Only agents with this host name.
     type: str
 """
 
 EXAMPLES = r"""
 ---
-- name: Look for agents that are not heard
+- name: Find agents that do not report
   nanny.ops.agent_info:
   register: found
 
-- name: Say which
+- name: Show them
   ansible.builtin.debug:
     msg: "{{ found.agents | rejectattr('health_status', 'eq', 'healthy') | map(attribute='hostname') }}"
 """
@@ -40,18 +40,18 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 agents:
-  description: The agents by name, those too that were revoked.
+  description: The agents sorted by name, including revoked ones.
   returned: success
   type: list
   elements: dict
   contains:
     agent_id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: agent-6c0f
     hostname:
-      description: The name of its host.
+      description: Its host name.
       type: str
       returned: always
       sample: pve3.example.com
@@ -61,22 +61,22 @@ agents:
       returned: always
       sample: active
     health_status:
-      description: V(healthy), V(stale), V(offline) or V(unknown), judged by its silence.
+      description: V(healthy), V(stale), V(offline) or V(unknown), by the time since its last report.
       type: str
       returned: always
       sample: healthy
     last_seen:
-      description: When it was heard last, in UTC.
+      description: Time of its last contact, in UTC.
       type: str
       returned: always
       sample: "2026-01-31T02:00:00Z"
     version:
-      description: Which release it is.
+      description: Its version.
       type: str
       returned: always
       sample: 0.1.0
     policy:
-      description: What the owner of its machine allows, for O(agent_id) alone.
+      description: The local policy of its machine; returned only with O(agent_id).
       type: dict
       returned: when O(agent_id) is given
       sample: {}
@@ -88,7 +88,7 @@ SPEC = {"agent_id": {"type": "str"}, "hostname": {"type": "str"}}
 
 
 def work(module, plane):
-    """Return the agents that are wanted."""
+    """Return the agents that match."""
     options = module.params
     if options["agent_id"]:
         return {"changed": False, "agents": [plane.ask("agent", agent_id=options["agent_id"])]}

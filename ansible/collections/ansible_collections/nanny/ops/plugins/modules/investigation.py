@@ -32,13 +32,13 @@ options:
     description: The problem, in 10 to 2000 characters.
     type: str
   agent_id:
-    description: The agent of the node, by its id. O(state=present) needs this or O(hostname).
+    description: ID of the node's agent. O(state=present) requires this or O(hostname).
     type: str
   hostname:
-    description: The agent of the node, by the name of its host.
+    description: Host name of the node's agent.
     type: str
   vmid:
-    description: The guest, by its number; by default the host itself.
+    description: ID of the guest. Defaults to the host itself.
     type: int
   priority:
     description: Shown with the investigation.
@@ -96,7 +96,7 @@ investigation:
   type: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: inv-8d2b

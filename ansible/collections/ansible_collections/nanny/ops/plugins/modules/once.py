@@ -1,77 +1,77 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Do once what an event asks for, whatever is killed on the way."""
+"""Handle an event only once, even across kills."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: once
-short_description: Do once what an event asks for
+short_description: Handle an event only once
 version_added: 0.1.0
 description:
-  - Takes a piece of work for the playbook that runs, and notes when it is done.
-  - Work that is done is nobody's any more. Work that a playbook has begun which was killed belongs to the next one that
-    asks; while that playbook or one of its modules still runs, the next one waits.
-  - What stands between the two tasks is done to its end once. Where a kill cut it short it begins anew, so its tasks
-    must be such that may, as tasks of Ansible are; what cannot be done twice needs a key of its own there, such as
+  - Claims a piece of work for the running playbook, and records when it is done.
+  - Completed work cannot be claimed again. If a playbook is killed, the next one that asks takes over its work; it
+    waits while that playbook or one of its modules is still running.
+  - The tasks between claim and completion run to their end once. After a kill they start again, so they must be
+    idempotent, as Ansible tasks usually are. A step that must not be repeated needs its own key, such as
     O(nanny.ops.operation#module:idempotency_key).
 author:
   - The authors of nanny-ops (@nanny-ops)
 attributes:
   action:
-    description: It is done by a plugin on the controller.
+    description: Runs as an action plugin on the controller.
     support: full
   check_mode:
-    description: Nothing is taken nor noted.
+    description: Nothing is claimed or recorded.
     support: full
   diff_mode:
-    description: There is nothing to show.
+    description: No diff is returned.
     support: none
 options:
   key:
-    description: What the work is known by, such as C(meta.uuid) of an event.
+    description: Identifier of the work, such as C(meta.uuid) of an event.
     type: str
     required: true
   directory:
-    description: Where it is noted, on the controller's own disk; made where it is not there.
+    description: Directory for the records, on the controller's local disk. Created if missing.
     type: path
     required: true
   state:
-    description: Whether the work begins, or is done.
+    description: Whether to claim the work or to mark it as done.
     type: str
     choices: [begun, done]
     default: begun
   wait:
-    description: Seconds to wait for another playbook that is at it.
+    description: Seconds to wait for another playbook that has claimed the work.
     type: int
     default: 3600
   keep_days:
-    description: Days for which it is known that something was done.
+    description: Days to keep the records of completed work.
     type: int
     default: 90
 """
 
 EXAMPLES = r"""
 ---
-- name: Take the event
+- name: Claim the event
   nanny.ops.once:
     key: "{{ ansible_eda.event.meta.uuid }}"
     directory: /var/lib/rulebooks/done
   register: taken
 
-- name: Leave what is done
+- name: Skip completed work
   ansible.builtin.meta: end_play
   when: not taken.mine
 
-- name: Restart what must be restarted
+- name: Restart what needs a restart
   nanny.ops.operation:
     agent_id: "{{ ansible_eda.event.nanny.detail.agent_id }}"
     kind: reboot
     idempotency_key: "{{ ansible_eda.event.meta.uuid }}"
 
-- name: Note that it is done
+- name: Mark the event as done
   nanny.ops.once:
     key: "{{ ansible_eda.event.meta.uuid }}"
     directory: /var/lib/rulebooks/done
@@ -81,12 +81,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 mine:
-  description: Whether the work is this playbook's to do.
+  description: Whether this playbook has claimed the work.
   type: bool
   returned: success
   sample: true
 resumed:
-  description: Whether a playbook began it before and was ended on the way.
+  description: Whether an earlier playbook started the work and was interrupted.
   type: bool
   returned: success
   sample: false

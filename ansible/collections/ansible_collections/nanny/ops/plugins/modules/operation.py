@@ -12,9 +12,9 @@ short_description: Patch or reboot a host or a guest
 version_added: 0.1.0
 description:
   - Orders a patch or a reboot from the agent of a node, and waits until it has ended.
-  - A task is changed if packages were changed, or if the target has begun anew, as the agent proved.
-  - In check mode a patch is a dry run, so that packages that would be changed are reported; a reboot is not ordered.
-  - An order that ends in anything but V(ok) or V(nothing_to_do) fails the task with the reason.
+  - The task reports a change if packages were changed, or if the agent has confirmed the reboot.
+  - In check mode a patch is a dry run that reports the packages that would change; a reboot is not ordered.
+  - Any outcome other than V(ok) or V(nothing_to_do) fails the task with the reason.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -23,80 +23,82 @@ extends_documentation_fragment:
   - nanny.ops.patch
 options:
   kind:
-    description: What to order.
+    description: The kind of order.
     type: str
     choices: [patch, reboot]
     default: patch
   state:
     description:
-      - V(present) orders it.
-      - V(cancelled) takes the order O(operation_id) back, if it has not ended.
+      - V(present) places the order.
+      - V(cancelled) cancels the order O(operation_id) if it has not ended.
     type: str
     choices: [present, cancelled]
     default: present
   operation_id:
-    description: Which order, for O(state=cancelled).
+    description: ID of the order, for O(state=cancelled).
     type: str
   agent_id:
-    description: The agent of the node, by its id. One of O(agent_id) and O(hostname) is needed to order something.
+    description: ID of the node's agent. Either O(agent_id) or O(hostname) is required to place an order.
     type: str
   hostname:
-    description: The agent of the node, by the name of its host.
+    description: Host name of the node's agent.
     type: str
   vmid:
-    description: The guest, by its number; the host itself unless given.
+    description: ID of the guest. Defaults to the host itself.
     type: int
   wait:
-    description: Whether to wait until the order has ended. In check mode that is always done.
+    description: Whether to wait until the order has ended. Check mode always waits.
     type: bool
     default: true
   wait_timeout:
     description:
-      - Seconds to wait. An order that takes longer goes on, and the task fails.
+      - Seconds to wait. After that the task fails, and the order continues.
       - It should be longer than O(timeout_seconds), since an order may wait for others.
     type: int
     default: 7200
   output:
-    description: Whether to return what the script printed.
+    description: Whether to return the script's output.
     type: bool
     default: false
   idempotency_key:
     description:
-      - A name for this order. Whoever orders the same once more with the same name gets the first order.
-      - Made up for each task unless given, so that a request whose answer was lost is not carried out twice.
+      - A key for this order. Repeating the same request with the same key returns the first order.
+      - By default each task generates one, so that a request whose response was lost does not run twice.
     type: str
   mode:
-    description: Whether a patch is applied, or only reports what it would do.
+    description: Whether to apply updates, or only report what would change.
     type: str
     choices: [apply, dry-run]
     default: apply
   as_shown:
     description:
-      - The id of a dry run of the same target. What it listed is done, by its script and its options.
-      - Deviations are listed in RV(operation.differences). It is left out in check mode.
+      - ID of a dry run of the same target. The changes that it listed are applied, with its script and options.
+      - Deviations are listed in RV(operation.differences). Ignored in check mode.
     type: str
   reason:
-    description: Why a reboot is ordered.
+    description: The reason for a reboot.
     type: str
   force:
     description:
-      - Whether a container may be killed that has not shut down in time when it is to reboot.
-      - It gets O(timeout_seconds) less 60 for that, and else goes on running. Machines are never killed.
+      - Whether a reboot may kill a container that has not shut down in time.
+      - The time limit is O(timeout_seconds) minus 60; without this option the container keeps running. Virtual machines
+        are never killed.
     type: bool
     version_added: 0.2.0
   timeout_seconds:
     description:
-      - Seconds the script may run, or within which a target must have begun anew.
-      - The default is the control plane's.
+      - Time limit of the script or of the reboot, in seconds.
+      - Defaults to the control plane's setting.
     type: int
   expires_at:
-    description: Until when it must have begun, in UTC and ISO 8601; one day from now unless given.
+    description: Time at which the order expires if it has not started, in UTC and ISO 8601. Defaults to one day from
+      now.
     type: str
 """
 
 EXAMPLES = r"""
 ---
-- name: Patch every container of the play with a snapshot to go back to
+- name: Patch every container of the play, with a snapshot for rollback
   nanny.ops.operation:
     agent_id: "{{ nanny.agent_id }}"
     vmid: "{{ nanny.vmid }}"
@@ -110,7 +112,7 @@ EXAMPLES = r"""
   delegate_to: localhost
   register: patched
 
-- name: Reboot the nodes that need it, one after the other
+- name: Reboot the nodes that need it, one at a time
   nanny.ops.operation:
     kind: reboot
     agent_id: "{{ nanny.agent_id }}"
@@ -120,7 +122,7 @@ EXAMPLES = r"""
   throttle: 1
   when: nanny.restart_required
 
-- name: Take an order back
+- name: Cancel an order
   nanny.ops.operation:
     state: cancelled
     operation_id: "{{ patched.operation.id }}"
@@ -129,12 +131,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 operation:
-  description: The order as the control plane shows it, with its packages and its report.
-  returned: unless in check mode nothing had to be ordered
+  description: The order as returned by the control plane, with its packages and report.
+  returned: unless check mode skips the order
   type: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: patch-8d2b
@@ -144,7 +146,7 @@ operation:
       returned: always
       sample: completed
     outcome:
-      description: What it came to, in a word; none while it is open.
+      description: The outcome; null while the order is open.
       type: str
       returned: always
       sample: ok
@@ -154,13 +156,13 @@ operation:
       returned: always
       sample: lxc:101
     differences:
-      description: What came out otherwise than the dry run O(as_shown) has shown.
+      description: Differences from the dry run O(as_shown).
       type: list
       elements: dict
       returned: for a patch that has ended and was bound to a dry run
       sample: []
     package_list:
-      description: Packages that were changed, or in a dry run would be.
+      description: Packages that were changed, or that a dry run would change.
       type: list
       elements: dict
       returned: for a patch that has ended
@@ -172,12 +174,12 @@ operation:
       sample: {reboot_required: false}
 
 stdout:
-  description: What the script printed on its output.
+  description: The script's standard output.
   returned: when O(output=true)
   type: str
   sample: "[]"
 stderr:
-  description: What the script printed on its error output.
+  description: The script's standard error.
   returned: when O(output=true)
   type: str
   sample: ""
@@ -215,7 +217,7 @@ SPEC.update(TERMS)
 
 
 def work(module, plane):
-    """Order it and wait, or take it back."""
+    """Place an order and wait for it, or cancel it."""
     if module.params["state"] == "cancelled":
         return _cancel(module, plane)
     agent = agent_of(plane, module.params["agent_id"], module.params["hostname"])
@@ -226,7 +228,7 @@ def work(module, plane):
     operation = place(module, plane, agent["agent_id"])
     if not (module.params["wait"] or module.check_mode):
         return {"changed": True, "operation": operation}
-    known = has_ended(operation)  # the same idempotency_key made it before, so this task changes nothing
+    known = has_ended(operation)  # placed earlier with the same idempotency_key, so nothing changes
     return _to_result(module, plane, _wait(module, plane, operation["id"]), known)
 
 
@@ -256,7 +258,7 @@ def _wait(module, plane, operation_id):
     timeout = module.params["wait_timeout"]
     operation = wait(lambda: _get(module, plane, operation_id), has_ended, timeout, plane.clock, time.sleep)
     if not has_ended(operation):
-        msg = "After %d s the order %s is still %s. It goes on; nanny.ops.operation_info shows its status."
+        msg = "After %d s the order %s is still %s. It continues; nanny.ops.operation_info shows its status."
         module.fail_json(msg=msg % (timeout, operation_id, operation["status"]), changed=True, operation=operation)
     return operation
 

@@ -19,7 +19,7 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.INFO
 options:
   kind:
-    description: What kind of orders.
+    description: The kind of orders.
     type: str
     choices: [patch, reboot]
     default: patch
@@ -33,25 +33,25 @@ options:
     description: Only patches of this guest.
     type: int
   status:
-    description: Only orders that stand so.
+    description: Only orders with this status.
     type: str
     choices: [pending, delivered, running, completed, failed, cancelled, expired]
   outcome:
-    description: Only orders that came to this.
+    description: Only orders with this outcome.
     type: str
   mode:
     description: Only patches of this mode.
     type: str
     choices: [apply, dry-run]
   limit:
-    description: How many orders at the most.
+    description: Maximum number of orders.
     type: int
     default: 100
 """
 
 EXAMPLES = r"""
 ---
-- name: What went wrong last?
+- name: Get the latest failures
   nanny.ops.operation_info:
     status: failed
     limit: 10
@@ -61,13 +61,13 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 operations:
-  description: The orders. In a list they have neither their packages nor their report.
+  description: The orders. A list omits their packages and reports.
   returned: success
   type: list
   elements: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: patch-8d2b
@@ -77,7 +77,7 @@ operations:
       returned: always
       sample: completed
     outcome:
-      description: What it came to, in a word; none while it is open.
+      description: The outcome; null while the order is open.
       type: str
       returned: always
       sample: ok
@@ -87,7 +87,7 @@ operations:
       returned: always
       sample: lxc:101
     package_list:
-      description: Packages that were changed, or in a dry run would be.
+      description: Packages that were changed, or that a dry run would change.
       type: list
       elements: dict
       returned: when O(operation_id) names a patch that has ended
@@ -118,7 +118,7 @@ FILTERS = {"patch": ("agent_id", "vmid", "status", "outcome", "mode"), "reboot":
 
 
 def work(module, plane):
-    """Return the orders that are wanted."""
+    """Return the orders that match."""
     options = module.params
     if options["operation_id"]:
         place = "operation_id" if options["kind"] == "patch" else "reboot_id"

@@ -8,11 +8,11 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: package_exception
-short_description: Hold packages back, or end that
+short_description: Hold packages back, or release them
 version_added: 0.1.0
 description:
-  - An exception keeps a package as it is in every order that is placed while it counts, and every result names it.
-  - Orders that are placed already keep what they were placed with.
+  - An active exception holds a package back in every new order, and every result names it.
+  - Existing orders keep the exceptions that they were placed with.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -24,16 +24,16 @@ options:
     type: str
     required: true
   state:
-    description: Whether the package is held back where O(scope) says.
+    description: Whether the package is held back in O(scope).
     type: str
     choices: [present, absent]
     default: present
   reason:
-    description: Why, for those who find it later. Needed for O(state=present).
+    description: The reason for the exception. Required for O(state=present).
     type: str
   scope:
     description:
-      - V(fleet) is all of the team.
+      - V(fleet) is the whole team.
       - V(group) is every agent and guest with the tag O(tag).
       - V(host) is the host of O(agent_id) itself, not its guests.
       - V(guest) is the guest O(guest_id), wherever it moves.
@@ -49,18 +49,18 @@ options:
     type: str
     default: ""
   guest_id:
-    description: The guest for O(scope=guest), by the control plane's id of it.
+    description: The guest for O(scope=guest), by its ID in the control plane.
     type: str
     default: ""
   expires_at:
-    description: Until when, in UTC and ISO 8601; until it is removed unless given.
+    description: Expiry time in UTC and ISO 8601. By default it applies until it is removed.
     type: str
     default: ""
 """
 
 EXAMPLES = r"""
 ---
-- name: Containers need the old containerd until the fix is out
+- name: Hold containerd back until the fix is released
   nanny.ops.package_exception:
     package: containerd
     reason: 1.7.29 breaks Docker in containers
@@ -68,7 +68,7 @@ EXAMPLES = r"""
     tag: docker
     expires_at: "2026-03-01T00:00:00Z"
 
-- name: The fix is out
+- name: Release containerd
   nanny.ops.package_exception:
     package: containerd
     scope: group
@@ -79,27 +79,27 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 held:
-  description: The exception that counts now; none for O(state=absent).
+  description: The active exception; null for O(state=absent).
   returned: success
   type: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: exception-19ab
     package:
-      description: What is held back.
+      description: The held package.
       type: str
       returned: always
       sample: containerd
     active:
-      description: Whether it counts.
+      description: Whether it is active.
       type: bool
       returned: always
       sample: true
 ended:
-  description: Ids of the exceptions that were ended, since they were not wanted or said something else.
+  description: IDs of the exceptions that were removed or replaced.
   returned: success
   type: list
   elements: str
@@ -126,7 +126,7 @@ DETAILS = ("reason", "expires_at")
 
 
 def work(module, plane):
-    """Hold back, say it anew, or end it; the new one counts before the old one ends."""
+    """Add, replace or remove an exception; a new one is active before the old one is removed."""
     options = module.params
     place = {name: options[name] for name in SELECTORS}
     existing = [row for row in plane.every("exceptions", active=True) if place == {key: row[key] for key in SELECTORS}]

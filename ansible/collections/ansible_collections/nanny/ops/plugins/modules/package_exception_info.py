@@ -19,17 +19,17 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.INFO
 options:
   active:
-    description: Only those that count now.
+    description: Only active exceptions.
     type: bool
     default: true
   package:
-    description: Only those of this package.
+    description: Only exceptions for this package.
     type: str
 """
 
 EXAMPLES = r"""
 ---
-- name: Which packages are held back?
+- name: List held packages
   nanny.ops.package_exception_info:
   register: held
 """
@@ -43,17 +43,17 @@ exceptions:
   elements: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: exception-19ab
     package:
-      description: What is held back.
+      description: The held package.
       type: str
       returned: always
       sample: containerd
     reason:
-      description: Why.
+      description: The reason.
       type: str
       returned: always
       sample: 1.7.29 breaks Docker in containers
@@ -63,7 +63,7 @@ exceptions:
       returned: always
       sample: group
     active:
-      description: Whether it counts.
+      description: Whether it is active.
       type: bool
       returned: always
       sample: true
@@ -75,7 +75,7 @@ SPEC = {"active": {"type": "bool", "default": True}, "package": {"type": "str"}}
 
 
 def work(module, plane):
-    """Return the exceptions that are wanted."""
+    """Return the exceptions that match."""
     wanted = module.params["package"]
     exceptions = plane.every("exceptions", active=True if module.params["active"] else None)
     return {"changed": False, "exceptions": [row for row in exceptions if not wanted or row["package"] == wanted]}

@@ -1,7 +1,7 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Patch a target that has no agent. What is done stands in the action plugin of this name."""
+"""Patch a target that has no agent; implemented by the action plugin of this name."""
 
 from __future__ import annotations
 
@@ -11,34 +11,33 @@ module: patch
 short_description: Patch a target that has no agent
 version_added: 0.1.0
 description:
-  - Runs the same patch scripts that agents run, over the connection that Ansible has to the target, and reports the
-    result in the same shape. No control plane and no agent takes part, and no Python is needed on the target.
-  - The script is chosen by the target's os-release. It is checked by its SHA-256 on the target, runs in a session of
-    its own with a time limit that it carries with it, and goes on when the connection is lost; then its result is
-    asked for.
-  - One such run is at work on a target at a time. A second one, or a job of an agent in the same container, ends as
-    V(blocked) with nothing changed.
-  - The target needs root, POSIX C(sh), and C(flock), C(setsid), C(sha256sum), C(timeout) and the like of util-linux and
-    coreutils or of busybox.
-  - In check mode it is a dry run, so that packages that would be changed are reported.
-  - A run that ends in anything but V(ok) or V(nothing_to_do) fails the task with the reason, unless O(accept) names it.
+  - Runs the same patch scripts as an agent, over Ansible's connection to the target, and returns the result in the same
+    format. Needs no control plane, no agent, and no Python on the target.
+  - The script is chosen by the target's os-release and verified on the target by its SHA-256. It runs in its own
+    session with its own time limit, and continues if the connection is lost; the result is then fetched later.
+  - Only one run is allowed on a target at a time. A second run, or an agent's job in the same container, ends as
+    V(blocked) and changes nothing.
+  - The target needs root, POSIX C(sh), and tools such as C(flock), C(setsid), C(sha256sum) and C(timeout) from
+    util-linux and coreutils or from busybox.
+  - Check mode is a dry run that reports the packages that would change.
+  - Any outcome other than V(ok) or V(nothing_to_do) fails the task with the reason, unless it is listed in O(accept).
 author:
   - The authors of nanny-ops (@nanny-ops)
 options:
   mode:
-    description: Whether to apply, or only to report what would be done.
+    description: Whether to apply updates, or only report what would change.
     type: str
     choices: [apply, dry-run]
     default: apply
   exclude:
-    description: Packages that stay as they are.
+    description: Packages to leave unchanged.
     type: list
     elements: str
     default: []
   holds:
     description:
-      - Packages that are held back, each with the reason. They stay as they are and are reported in
-        RV(operation.report) with V(exception) and the reason. Nothing is marked on the target.
+      - Packages to hold back, each with a reason. They are left unchanged and reported in RV(operation.report) with
+        V(exception) and the reason. No hold is set on the target.
     type: list
     elements: dict
     default: []
@@ -52,29 +51,29 @@ options:
         type: str
         default: ""
   only:
-    description: Of what can be upgraded, these packages only.
+    description: Upgrade only these packages.
     type: list
     elements: str
     default: []
   security_only:
-    description: Only what the distribution itself calls a security update.
+    description: Install only updates that the distribution marks as security updates.
     type: bool
     default: false
   dist_upgrade:
-    description: Also what needs other packages to be removed.
+    description: Also install upgrades that remove other packages.
     type: bool
     default: false
   autoremove:
-    description: Also remove what nothing needs any more.
+    description: Also remove packages that are no longer needed.
     type: bool
     default: false
   conffiles:
-    description: Whether an administrator's own files are kept, or packages that would ask are left alone.
+    description: Whether to keep modified configuration files, or to hold back packages that would prompt about them.
     type: str
     choices: [keep, hold-back]
     default: keep
   repair:
-    description: Repair a transaction that was cut short before.
+    description: Repair an interrupted transaction.
     type: bool
     default: false
   lock_timeout_seconds:
@@ -82,36 +81,36 @@ options:
     type: int
     default: 300
   timeout_seconds:
-    description: Seconds the script may run. Then it is ended with all its children.
+    description: Time limit of the script in seconds. After that it is killed with all its children.
     type: int
     default: 3600
   script:
     description:
-      - A script of your own on the controller, looked for as files are; it runs by its C(#!).
-      - It receives its options and is judged by its output as the carried ones are.
+      - A custom script on the controller, found through Ansible's search path for files and run by its C(#!) line.
+      - It receives the same options and is evaluated by its output like the bundled scripts.
     type: path
   script_args:
-    description: Further arguments of the script, split as a shell splits words, but never run by one.
+    description: Additional arguments of the script. They are split like shell words, but no shell runs them.
     type: str
     default: ""
   reboot:
     description:
-      - Whether the target is restarted where the script reports that it needs it. A restart is proved by another boot
-        id, or in a container by another start of its first process.
+      - Whether to reboot the target if the script reports that it needs a reboot. The reboot is confirmed by a new boot
+        ID, or in a container by a new start time of its first process.
     type: str
     choices: [never, if-required]
     default: never
   reboot_timeout_seconds:
-    description: Seconds within which the target must have begun anew and answer.
+    description: Seconds within which the target must reboot and respond.
     type: int
     default: 600
   accept:
-    description: Outcomes that do not fail the task beside V(ok) and V(nothing_to_do), such as V(partial).
+    description: Outcomes besides V(ok) and V(nothing_to_do) that do not fail the task, such as V(partial).
     type: list
     elements: str
     default: []
   output:
-    description: Whether to return what the script printed, without what looks like a secret.
+    description: Whether to return the script's output, with likely secrets masked.
     type: bool
     default: false
 attributes:
@@ -123,12 +122,12 @@ attributes:
     support: full
 seealso:
   - module: nanny.ops.operation
-    description: The same by an agent, with snapshots, probes and the way back.
+    description: Patch through an agent, with snapshots, probes and rollback.
 """
 
 EXAMPLES = r"""
 ---
-- name: Bring security updates, and restart what needs it
+- name: Install security updates, and reboot if required
   nanny.ops.patch:
     security_only: true
     reboot: if-required
@@ -138,7 +137,7 @@ EXAMPLES = r"""
   ansible.builtin.debug:
     msg: "{{ patched | nanny.ops.package_changes | map(attribute='name') }}"
 
-- name: Everything but the database, for a dead repository of others is no reason to stop
+- name: Patch everything except the database, and tolerate an unreachable third-party repository
   nanny.ops.patch:
     holds:
       - name: postgresql-16
@@ -149,12 +148,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 operation:
-  description: What came of it, in the shape of an order of the control plane.
+  description: The result, in the format of an order of the control plane.
   returned: always
   type: dict
   contains:
     id:
-      description: None, as nothing of it is written down anywhere.
+      description: Always null, since the run is not stored.
       type: str
       returned: always
       sample: null
@@ -174,17 +173,17 @@ operation:
       returned: always
       sample: completed
     outcome:
-      description: What it came to, in a word, such as V(ok), V(nothing_to_do), V(partial), V(blocked) or V(timed_out).
+      description: The outcome, such as V(ok), V(nothing_to_do), V(partial), V(blocked) or V(timed_out).
       type: str
       returned: always
       sample: ok
     reason:
-      description: The same in a sentence.
+      description: An explanation of the outcome.
       type: str
       returned: always
       sample: 3 packages.
     exit_code:
-      description: How the script ended; none if it was not begun, or nothing is known of it.
+      description: The script's exit code; null if it did not start or its result is unknown.
       type: int
       returned: always
       sample: 0
@@ -194,13 +193,13 @@ operation:
       returned: always
       sample: 41000
     package_list:
-      description: Packages that were changed, or in a dry run would be; none if the script listed nothing.
+      description: Packages that were changed, or that a dry run would change; null if the script printed no list.
       type: list
       elements: dict
       returned: always
       sample: [{name: openssl, old_version: 3.0.14-1, version: 3.0.15-1, action: upgrade, security: true}]
     package_count:
-      description: How many they are.
+      description: The number of these packages.
       type: int
       returned: always
       sample: 1
@@ -210,17 +209,17 @@ operation:
       returned: always
       sample: {reboot_required: false}
 rebooted:
-  description: Whether the target was restarted and has come up again.
+  description: Whether the target was rebooted and is up again.
   returned: always
   type: bool
   sample: false
 stdout:
-  description: What the script printed on its output.
+  description: The script's standard output.
   returned: when O(output=true)
   type: str
   sample: "[]"
 stderr:
-  description: What the script printed on its error output.
+  description: The script's standard error.
   returned: when O(output=true)
   type: str
   sample: ""

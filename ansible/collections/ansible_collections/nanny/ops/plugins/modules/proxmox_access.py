@@ -1,22 +1,22 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Who may do what on a Proxmox VE cluster for an agent."""
+"""Manage an agent's access to a Proxmox VE cluster."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: proxmox_access
-short_description: Give an agent access to Proxmox VE, and no more than it needs
+short_description: Give an agent least-privilege access to Proxmox VE
 version_added: 0.1.0
 description:
-  - Makes sure that a Proxmox VE cluster has a role with just the privileges for what is allowed, a user that has just
-    this role, and a token of that user with separated privileges and the same grants. What else somebody granted to
-    either is taken away.
-  - Nothing is granted on C(/access), and what is granted on C(/) is not handed on.
-  - Names privileges as the release calls them. Tested with the interfaces of Proxmox VE 8.4 and 9.2.
-  - Runs where the API can be reached, mostly on the controller.
+  - Ensures that a Proxmox VE cluster has a role with exactly the required privileges, a user with only this role, and a
+    token of that user with privilege separation and the same grants. Any other grants of the user or the token are
+    removed.
+  - Nothing is granted on C(/access), and grants on C(/) do not propagate.
+  - Uses the privilege names of the cluster's release. Tested with the APIs of Proxmox VE 8.4 and 9.2.
+  - Run it on a host that can reach the API, usually the controller.
 author:
   - The authors of nanny-ops (@nanny-ops)
 requirements:
@@ -32,37 +32,37 @@ attributes:
 options:
   state:
     description:
-      - V(absent) removes the token, and with the last one the user, its grants and its roles.
+      - V(absent) removes the token; with the last token also the user, its grants and its roles.
     type: str
     choices: [present, absent]
     default: present
   api_url:
-    description: Address of the API of any node of the cluster, such as V(https://pve1:8006).
+    description: URL of the API of any node of the cluster, such as V(https://pve1:8006).
     type: str
     required: true
   api_user:
-    description: Who changes users there. Read from E(PROXMOX_USER) where it is not given.
+    description: The administrator who manages users. Defaults to E(PROXMOX_USER).
     type: str
     default: root@pam
   api_password:
-    description: Its password. Read from E(PROXMOX_PASSWORD) where it is not given.
+    description: The administrator's password. Defaults to E(PROXMOX_PASSWORD).
     type: str
   api_token_id:
     description:
       - Name of a token of that user, instead of a password.
-      - Read from E(PROXMOX_TOKEN_ID) where it is not given.
+      - Defaults to E(PROXMOX_TOKEN_ID).
     type: str
   api_token_secret:
-    description: The secret of that token. Read from E(PROXMOX_TOKEN_SECRET) where it is not given.
+    description: The secret of that token. Defaults to E(PROXMOX_TOKEN_SECRET).
     type: str
   ca_certificate:
     description:
-      - Certificates in PEM of the authority that signs those of the nodes, as in C(/etc/pve/pve-root-ca.pem).
-      - Certificates of nodes can stand there, too, as in C(/etc/pve/nodes/pve1/pveproxy-ssl.pem) where one was uploaded
-        or made by ACME. Such a certificate is good whatever name it is for.
+      - CA certificates in PEM for the nodes, as in C(/etc/pve/pve-root-ca.pem).
+      - May also contain uploaded or ACME certificates of nodes, as in C(/etc/pve/nodes/pve1/pveproxy-ssl.pem). Such a
+        certificate is accepted for any host name.
     type: str
   validate_certs:
-    description: Whether the certificate of the node must be valid. Leave it on wherever others could listen.
+    description: Whether to verify the node's certificate. Disable only on a trusted network.
     type: bool
     default: true
   user:
@@ -70,60 +70,61 @@ options:
     type: str
     default: nanny-look@pve
   token:
-    description: The name of the token. One for each node lets one of them be ended alone.
+    description: The name of the token. Use one per node, so that each can be revoked separately.
     type: str
     required: true
   role:
-    description: The name of the role. With V(updates) in O(may) there is a second one with C(Updates) behind it.
+    description: The name of the role. With V(updates) in O(may), a second role with the suffix C(Updates) is created.
     type: str
     default: NannyLook
   may:
     description:
-      - What is allowed beside looking at everything.
-      - V(updates) reads pending updates of nodes. It takes C(Sys.Modify) on C(/nodes), which allows to change their
-        network, too.
+      - Permissions in addition to read access.
+      - V(updates) reads pending updates of nodes. It requires C(Sys.Modify) on C(/nodes), which also allows changing
+        their network.
       - V(backup_age) reads the newest backups of guests.
-      - V(guest_agents) queries the guest agents of virtual machines. On Proxmox VE 8 it takes C(VM.Monitor), which
+      - V(guest_agents) queries the guest agents of virtual machines. On Proxmox VE 8 it requires C(VM.Monitor), which
         allows more.
-      - V(snapshots) makes, removes and goes back to snapshots.
-      - V(backups) makes backups.
-      - V(power) starts, stops and reboots guests, and starts them after going back.
+      - V(snapshots) creates, removes and rolls back to snapshots.
+      - V(backups) creates backups.
+      - V(power) starts, stops and reboots guests, and starts them after a rollback.
       - V(machines) patches virtual machines through their guest agents.
     type: list
     elements: str
     choices: [backup_age, backups, guest_agents, machines, power, snapshots, updates]
     default: []
   guests:
-    description: On which paths it is allowed, such as V(/vms/101) or V(/pool/web), instead of on all guests.
+    description: Limit access to these paths, such as V(/vms/101) or V(/pool/web), instead of all guests.
     type: list
     elements: str
     default: [/vms]
   storages:
-    description: On which paths of storages it is allowed, such as V(/storage/backups), instead of on all.
+    description: Limit access to these storage paths, such as V(/storage/backups), instead of all storages.
     type: list
     elements: str
     default: [/storage]
   token_days:
-    description: How many days a new token is good; 0 is for ever.
+    description: Lifetime of a new token in days; 0 means no expiry.
     type: int
     default: 0
   renew_days:
-    description: A token that has fewer days left is replaced by a new one of the same name, if O(token_days) is set.
+    description: If O(token_days) is set, a token with fewer days left is replaced by a new one with the same name.
     type: int
     default: 30
   rotate:
-    description: Replace the token, because its secret is needed or may be known to others. The old secret ends at once.
+    description: Replace the token, for example if its secret is needed or has leaked. The old secret is invalid
+      immediately.
     type: bool
     default: false
   comment:
-    description: What is written beside a new user and token.
+    description: Comment for a new user and token.
     type: str
     default: nanny-ops
 """
 
 EXAMPLES = r"""
 ---
-- name: The agent may look at everything
+- name: Give the agent read access
   nanny.ops.proxmox_access:
     api_url: https://pve1:8006
     api_password: "{{ vault_pve_password }}"
@@ -132,7 +133,7 @@ EXAMPLES = r"""
   no_log: true
   register: access
 
-- name: Its jobs may protect and patch guests of one pool, with a token that lives a quarter of a year
+- name: Let jobs protect and patch the guests of one pool, with a token for three months
   nanny.ops.proxmox_access:
     api_url: https://pve1:8006
     api_token_id: ansible
@@ -150,7 +151,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 changes:
-  description: Each thing that has changed, or in check mode would change.
+  description: The changes that were made, or that check mode would make.
   returned: success
   type: list
   elements: str
@@ -162,8 +163,8 @@ token_id:
   sample: nanny-look@pve!pve1
 secret:
   description:
-    - The secret of a token that was made. It is never shown again. Use C(no_log).
-    - Empty where no token was made, and in check mode.
+    - The secret of a newly created token. It is never shown again. Use C(no_log).
+    - Empty if no token was created, and in check mode.
   returned: success
   type: str
   sample: ""
@@ -214,7 +215,7 @@ SPEC = {
 
 
 def work(options, api, now, check_mode):
-    """Bring a cluster to what the options want, and return the module's result; ``now`` in seconds of the epoch."""
+    """Apply the options to a cluster and return the module's result; ``now`` in seconds since the epoch."""
     release = api.release()
     chosen = {name: options[name] for name in ("user", "token", "role", "may", "guests", "storages", "comment")}
     want = pve_access.desired_access(release=release, **chosen)

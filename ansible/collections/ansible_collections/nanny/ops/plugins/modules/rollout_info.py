@@ -36,7 +36,7 @@ options:
     type: bool
     default: false
   limit:
-    description: The greatest number of rollouts.
+    description: Maximum number of rollouts.
     type: int
     default: 50
 """

@@ -31,13 +31,13 @@ options:
     choices: [present, absent]
     default: present
   description:
-    description: A note for people.
+    description: A free-form description.
     type: str
   window:
     description: The name or ID of its window; needed for O(state=present).
     type: str
   paused:
-    description: Pause or resume it; left as it is unless given.
+    description: Pause or resume it; unchanged if omitted.
     type: bool
   paused_until:
     description: Pause it until this time, in ISO 8601; UTC unless it has an offset. A past time changes nothing.

@@ -1,7 +1,7 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Patch scripts of your own, and signatures of scripts."""
+"""Add and sign patch scripts."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ module: script
 short_description: Add patch scripts and sign them
 version_added: 0.1.0
 description:
-  - A script is added as one version whose id names it for ever.
-  - The same script is never added twice, and none is removed.
-  - A signature says who stands behind a script.
-  - The private key is read on the machine where the module runs and stays there.
+  - A script is stored as an immutable version with a permanent ID.
+  - The same script is never added twice, and scripts are never removed.
+  - A signature shows who has approved a script.
+  - The private key is read on the host that runs the module and never leaves it.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,32 +22,33 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
 options:
   name:
-    description: Its name. Needed to add one.
+    description: The name of the script. Required to add one.
     type: str
   content:
-    description: The script itself.
+    description: The content of the script.
     type: str
   src:
     description:
-      - File with the script, on the machine where the module runs.
-      - Byte-order marks and Windows line ends are converted before it is hashed, with a warning; in O(content), too.
+      - Path of the script on the host that runs the module.
+      - Byte-order marks and Windows line endings are converted before hashing, with a warning; the same applies to
+        O(content).
     type: path
   description:
-    description: What it is for.
+    description: The purpose of the script.
     type: str
     default: ""
   script_id:
-    description: A script that is there already, to be signed; shipped ones too.
+    description: ID of an existing script to sign, including shipped ones.
     type: str
   sha256:
     description:
-      - What the script with O(script_id) must hash to, so that what is signed is what was read.
-      - Needed with O(script_id).
+      - Expected SHA-256 of the script O(script_id), so that only the reviewed content is signed.
+      - Required with O(script_id).
     type: str
   signing_key:
     description:
-      - File with an Ed25519 private key in PEM, without a pass phrase, whose public half the control plane knows.
-      - Needs the Python library C(cryptography).
+      - File with an unencrypted Ed25519 private key in PEM. Its public key must be registered with the control plane.
+      - Requires the Python library C(cryptography).
     type: path
 requirements:
   - cryptography, for O(signing_key)
@@ -55,14 +56,14 @@ requirements:
 
 EXAMPLES = r"""
 ---
-- name: Our own script, signed with the key of this machine
+- name: Add a custom script and sign it with this machine's key
   nanny.ops.script:
     name: refresh-only
     src: files/refresh-only.sh
     signing_key: /root/safe.pem
   register: added
 
-- name: What ships with the control plane is signed, too
+- name: Sign a shipped script
   nanny.ops.script:
     script_id: apt-0123456789abcdef
     sha256: 6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b
@@ -72,27 +73,27 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 script:
-  description: The version; in check mode none that would be added.
+  description: The script version; null if check mode would add it.
   returned: success
   type: dict
   contains:
     id:
-      description: Its id, which orders name.
+      description: Its ID, as used in orders.
       type: str
       returned: always
       sample: own-0123456789abcdef
     sha256:
-      description: The hash of its bytes.
+      description: The SHA-256 of its content.
       type: str
       returned: always
       sample: 6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b
     shipped:
-      description: Whether it came with the control plane.
+      description: Whether it is shipped with the control plane.
       type: bool
       returned: always
       sample: false
 signed_by:
-  description: Names of the keys whose signatures it has.
+  description: IDs of the keys that have signed it.
   returned: success
   type: list
   elements: str
@@ -118,7 +119,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Add the script if it is new, and sign it if that key has not."""
+    """Add the script if it is new, and sign it unless this key already has."""
     options = module.params
     signer = Signer(module, options["signing_key"]) if options["signing_key"] else None
     script, added = _get(plane, options) if options["script_id"] else _add(module, plane, options)
@@ -139,7 +140,7 @@ def _get(plane, options):
     script = plane.ask("script", script_id=options["script_id"])
     if script["sha256"] != options["sha256"].lower():
         raise ControlPlaneError(
-            "'%s' hashes to %s, not to what was given. Nothing was signed." % (script["id"], script["sha256"])
+            "'%s' has the SHA-256 %s, not the given one. Nothing was signed." % (script["id"], script["sha256"])
         )
     return script, False
 
@@ -148,7 +149,7 @@ def _add(module, plane, options):
     given = options["content"].encode() if options["src"] is None else _read(options["src"])
     content = _decode(given, options["src"])
     if content.encode() != given:
-        module.warn("The script had a byte-order mark or Windows line ends. It was converted, so that Linux runs it.")
+        module.warn("The script had a byte-order mark or Windows line endings; it was converted for Linux.")
     sha256 = hashlib.sha256(content.encode()).hexdigest()
     same = [row for row in plane.every("scripts", name=options["name"]) if row["sha256"] == sha256]
     if same or module.check_mode:
@@ -178,7 +179,7 @@ def _signed_by(plane, script):
     try:
         response = plane.ask("script signatures", script_id=script["id"])
     except ControlPlaneError as error:
-        if error.status == 404:  # nobody whose key is good has signed it
+        if error.status == 404:  # it has no signature by a valid key
             return []
         raise
     return sorted(signature["key_id"] for signature in response["signatures"])

@@ -28,7 +28,7 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Which scripts are there?
+- name: List all scripts
   nanny.ops.script_info:
   register: found
 """
@@ -42,7 +42,7 @@ scripts:
   elements: dict
   contains:
     id:
-      description: Its id, which orders name.
+      description: Its ID, as used in orders.
       type: str
       returned: always
       sample: own-0123456789abcdef
@@ -52,12 +52,12 @@ scripts:
       returned: always
       sample: refresh-only
     sha256:
-      description: The hash of its bytes.
+      description: The SHA-256 of its content.
       type: str
       returned: always
       sample: 6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b
     shipped:
-      description: Whether it came with the control plane.
+      description: Whether it is shipped with the control plane.
       type: bool
       returned: always
       sample: true
@@ -69,7 +69,7 @@ SPEC = {"name": {"type": "str"}, "script_id": {"type": "str"}}
 
 
 def work(module, plane):
-    """Return the scripts that are wanted."""
+    """Return the scripts that match."""
     options = module.params
     if options["script_id"]:
         return {"changed": False, "scripts": [plane.ask("script", script_id=options["script_id"])]}

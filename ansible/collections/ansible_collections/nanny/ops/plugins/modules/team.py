@@ -1,19 +1,19 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Teams and who is in them."""
+"""Manage teams and their members."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: team
-short_description: Make, rename, fill or remove teams
+short_description: Manage teams and their members
 version_added: 0.2.0
 description:
-  - Only a signed-in admin of the installation makes, renames and removes teams. Their token is the C(access_token)
-    that C(POST /api/auth/login) answers; it lives an hour.
-  - A token of automation works in one team. With the scope V(admin) it says who is in that team.
+  - Only a signed-in admin of the installation can create, rename and remove teams. Use the C(access_token) from C(POST
+    /api/auth/login), which is valid for an hour.
+  - An API token is valid in one team. With the scope V(admin) it can manage that team's members.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -26,30 +26,30 @@ options:
     required: true
   state:
     description:
-      - V(present) makes sure that the team is there, with O(members) in it.
-      - V(absent) removes it; that fails where something belongs to it, unless O(purge) is set.
+      - V(present) ensures that the team exists and contains O(members).
+      - V(absent) removes it; this fails if the team still owns anything, unless O(purge) is set.
     type: str
     choices: [present, absent]
     default: present
   former_name:
-    description: A team of this name is renamed, unless one of O(name) is there already.
+    description: Rename the team with this name, unless a team named O(name) already exists.
     type: str
   members:
-    description: Accounts that are there already, and their roles in the team. Those of others stay as they are.
+    description: Existing accounts and their roles in the team. Other members keep their roles.
     type: list
     elements: dict
     suboptions:
       email:
-        description: The address of the account.
+        description: The e-mail address of the account.
         type: str
         required: true
       role:
-        description: What the person may do in the team.
+        description: The user's role in the team.
         type: str
         choices: [viewer, operator, admin]
         required: true
   exclusive:
-    description: Whether everybody who is not in O(members) leaves the team.
+    description: Whether to remove all members that are not in O(members).
     type: bool
     default: false
   purge:
@@ -70,7 +70,7 @@ EXAMPLES = r"""
   register: session
   no_log: true
 
-- name: A team for the machines of the lab
+- name: Create a team for the lab's machines
   nanny.ops.team:
     token: "{{ session.json.access_token }}"
     name: lab
@@ -82,12 +82,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 team:
-  description: The team; none for O(state=absent), and in check mode none that would be made.
+  description: The team; null for O(state=absent), and if check mode would create it.
   returned: success
   type: dict
   contains:
     id:
-      description: Its id, which stays when it is renamed.
+      description: Its ID, which a rename does not change.
       type: str
       returned: always
       sample: team-6c0f
@@ -115,7 +115,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Make, rename, fill or remove the team."""
+    """Create, rename, update or remove the team."""
     options = module.params
     team = _find(plane, options["name"])
     if options["state"] == "absent":
@@ -134,7 +134,7 @@ def work(module, plane):
 
 
 def _apply(plane, team, before, after):
-    """Have the team as it should be, and return it."""
+    """Apply name and members to the team, creating it if needed, and return it."""
     if team is None:
         team = plane.ask("add team", body={"name": after["name"]})
     elif team["name"] != after["name"]:
@@ -154,7 +154,7 @@ def _find(plane, name):
 
 
 def _members(plane, options, team):
-    """Return who is in a team, where that matters."""
+    """Return a team's members if the task manages them."""
     if options["members"] is None:
         return {}
     return {member["email"]: member["role"] for member in plane.every("team members", places={"team_id": team["id"]})}

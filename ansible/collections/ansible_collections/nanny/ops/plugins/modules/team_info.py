@@ -11,8 +11,8 @@ module: team_info
 short_description: List teams and their members
 version_added: 0.2.0
 description:
-  - Lists the teams of the token's owner by name; a token of automation works in one team and sees that one.
-  - The members and the SSH key are reported where the owner is admin of the team, with the scope V(admin).
+  - Lists the teams of the token's owner, sorted by name; an API token sees only its own team.
+  - Members and the SSH key require the role admin in the team and the scope V(admin).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -27,21 +27,21 @@ options:
     type: bool
     default: false
   ssh_key:
-    description: Whether to return the SSH key with which the playbooks of each team reach its machines.
+    description: Whether to return the SSH key that each team's playbooks use.
     type: bool
     default: false
 """
 
 EXAMPLES = r"""
 ---
-- name: The key that machines of the team lab must accept
+- name: Get the SSH key of the team lab
   nanny.ops.team_info:
     name: lab
     ssh_key: true
   register: lab
   delegate_to: localhost
 
-- name: Let the control plane's playbooks in
+- name: Authorize the key for the control plane's playbooks
   ansible.posix.authorized_key:
     user: root
     key: "{{ lab.teams[0].ssh_key.public_key }}"
@@ -56,7 +56,7 @@ teams:
   elements: dict
   contains:
     id:
-      description: Its id, which stays when it is renamed.
+      description: Its ID, which a rename does not change.
       type: str
       returned: always
       sample: team-default
@@ -66,12 +66,12 @@ teams:
       returned: always
       sample: default
     agents:
-      description: How many agents it has, revoked ones aside.
+      description: The number of its agents, without revoked ones.
       type: int
       returned: always
       sample: 3
     members:
-      description: Who is in it, each with C(email), C(role), C(name), C(user_id) and C(disabled).
+      description: Its members, each with C(email), C(role), C(name), C(user_id) and C(disabled).
       type: list
       elements: dict
       returned: with O(members=true)
@@ -93,7 +93,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Return the teams that are wanted."""
+    """Return the teams that match."""
     teams = plane.every("teams", name=module.params["name"] or None)
     return {"changed": False, "teams": [_to_result(plane, module.params, team) for team in teams]}
 

@@ -1,18 +1,19 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tokens of automation, and of agents without refresh."""
+"""Manage API tokens and static agent tokens."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: token
-short_description: Make or end tokens of automation and of agents
+short_description: Create or revoke API tokens and agent tokens
 version_added: 0.1.0
 description:
-  - A token of kind V(operator) acts for its owner within its scopes; one of kind V(agent) speaks for one agent.
-  - Only a signed-in person may make tokens with the scopes that their own token lacks; the control plane says so.
+  - A token of kind V(operator) acts for its owner within its scopes; a token of kind V(agent) authenticates one agent.
+  - Only a signed-in user may create tokens with scopes that the caller's token lacks; the control plane refuses other
+    callers.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -21,50 +22,50 @@ extends_documentation_fragment:
 options:
   state:
     description:
-      - V(present) makes sure that one usable token has this name and these settings.
-      - A usable token of the name with other settings is replaced by a new one, and then ended.
-      - V(absent) ends every usable token of the name, or the one with O(token_id).
+      - V(present) ensures that one usable token has this name and these settings.
+      - A usable token with this name and other settings is replaced by a new one, and then revoked.
+      - V(absent) revokes all usable tokens with this name, or the one with O(token_id).
     type: str
     choices: [present, absent]
     default: present
   force:
     description:
-      - Make a new token even where one fits, and end the old ones.
-      - Needed whenever the secret is needed, since it is returned only once.
+      - Create a new token even if a matching one exists, and revoke the old ones.
+      - Use it whenever you need the secret, which is returned only once.
     type: bool
     default: false
   name:
-    description: Its name, by which it is found again. Needed for O(state=present).
+    description: Name that identifies the token. Required for O(state=present).
     type: str
   token_id:
-    description: Which token to end, by its id, for O(state=absent).
+    description: ID of the token to revoke, for O(state=absent).
     type: str
   expires_in:
-    description: Seconds that a new token lives. That one which is there ends earlier is no difference.
+    description: Lifetime of a new token in seconds. An existing token is not replaced because it expires earlier.
     type: int
   team_id:
-    description: In which team, by name or id; the only one of the token's owner unless given. For new tokens only.
+    description: Name or ID of the team of a new token. Defaults to the only team of the caller.
     type: str
 
   kind:
-    description: For whom it speaks.
+    description: The kind of token.
     type: str
     choices: [operator, agent]
     default: operator
   scopes:
-    description: What a token of kind V(operator) may do.
+    description: The scopes of a token of kind V(operator).
     type: list
     elements: str
     choices: [read, patch, enrol, admin]
     default: []
   agent_id:
-    description: For which agent a token of kind V(agent) speaks.
+    description: The agent that a token of kind V(agent) authenticates.
     type: str
 """
 
 EXAMPLES = r"""
 ---
-- name: A token for the nightly patches
+- name: Create a token for nightly patches
   nanny.ops.token:
     name: nightly patches
     scopes: [read, patch]
@@ -76,12 +77,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 token_info:
-  description: The token without its secret; in check mode none that would be made.
+  description: The token without its secret; null if check mode would create it.
   returned: success
   type: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: token-5a1e
@@ -96,19 +97,19 @@ token_info:
       returned: always
       sample: usable
     expires_at:
-      description: Until when it is good, in UTC.
+      description: Expiry time in UTC.
       type: str
       returned: always
       sample: "2026-02-01T02:00:00Z"
 secret:
   description:
-    - The token itself, where one was made. It is never shown again.
-    - Use C(no_log) for tasks that make one.
+    - The secret of a newly created token. It is never shown again.
+    - Use C(no_log) for tasks that create a token.
   returned: success
   type: str
   sample: ""
 revoked:
-  description: Ids of the tokens that were ended.
+  description: IDs of the revoked tokens.
   returned: success
   type: list
   elements: str
@@ -138,7 +139,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Make, keep, replace or end tokens."""
+    """Create, keep, replace or revoke tokens."""
     return ensure(module, plane, TOKENS, {name: module.params[name] for name in OWN})
 
 

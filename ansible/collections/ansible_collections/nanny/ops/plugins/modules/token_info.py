@@ -11,7 +11,7 @@ module: token_info
 short_description: List API tokens and agent tokens
 version_added: 0.1.0
 description:
-  - Lists tokens of automation and of agents, newest first, without their secrets.
+  - Lists API tokens and agent tokens, newest first, without their secrets.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,14 +22,14 @@ options:
     description: Only tokens with this name.
     type: str
   condition:
-    description: Only tokens of this condition.
+    description: Only tokens in this condition.
     type: str
     choices: [usable, used_up, expired, revoked]
 """
 
 EXAMPLES = r"""
 ---
-- name: Look for what is still good
+- name: List usable tokens
   nanny.ops.token_info:
     condition: usable
   register: found
@@ -44,7 +44,7 @@ tokens:
   elements: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: token-5a1e
@@ -59,17 +59,17 @@ tokens:
       returned: always
       sample: usable
     expires_at:
-      description: Until when it is good, in UTC.
+      description: Expiry time in UTC.
       type: str
       returned: always
       sample: "2026-02-01T02:00:00Z"
     last_used_at:
-      description: When it was used last, to the minute, in UTC; none where it never was.
+      description: Time of the last use in UTC, to the minute; null if it was never used.
       type: str
       returned: always
       sample: "2026-01-31T02:00:00Z"
     uses:
-      description: How often a machine enrolled with it.
+      description: Number of machines that enrolled with it.
       type: int
       returned: always
       sample: 3
@@ -84,7 +84,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Return the tokens that are wanted."""
+    """Return the tokens that match."""
     wanted = module.params["condition"]
     tokens = plane.every("tokens", name=module.params["name"] or None)
     return {"changed": False, "tokens": [token for token in tokens if not wanted or token["condition"] == wanted]}

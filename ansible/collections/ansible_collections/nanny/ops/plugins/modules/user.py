@@ -1,20 +1,21 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""People's accounts."""
+"""Manage user accounts."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: user
-short_description: Make, change or remove people's accounts
+short_description: Manage user accounts
 version_added: 0.1.0
 description:
-  - An account is known by its e-mail address.
-  - A token of automation with the scope V(admin) has the accounts that are in its team and in no other.
-  - Only a signed-in admin of the installation has all, and makes admins of the installation.
-  - Nobody changes their own role or removes their own account, and the only admin of the installation stays.
+  - An account is identified by its e-mail address.
+  - An API token with the scope V(admin) manages the accounts that belong only to its team.
+  - Only a signed-in admin of the installation manages all accounts and appoints admins of the installation.
+  - Users cannot change their own role or remove their own account, and the last admin of the installation cannot be
+    removed.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,43 +23,43 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
 options:
   email:
-    description: The address with which the person signs in.
+    description: The e-mail address with which the user signs in.
     type: str
     required: true
   state:
     description:
       - V(present) creates or updates the account; omitted options stay unchanged.
-      - V(absent) removes it with its tokens of automation. Consider O(disabled=true), which can be taken back.
+      - V(absent) removes it with its API tokens. Consider O(disabled=true), which can be undone.
     type: str
     choices: [present, absent]
     default: present
   role:
     description:
-      - What the person may do. Needed to make an account.
+      - The user's role. Required to create an account.
       - V(admin) without O(team_id) is admin of the whole installation.
     type: str
     choices: [viewer, operator, admin]
   team_id:
-    description: The team in which O(role) counts, by name or id; unless given the only one.
+    description: Name or ID of the team in which O(role) applies. Defaults to the only team.
     type: str
   name:
-    description: How the person is called; what stands before the @ unless given for a new account.
+    description: The display name. For a new account it defaults to the part of the address before the @.
     type: str
   disabled:
-    description: Whether the account is closed, so that nobody signs in with it.
+    description: Whether the account is disabled and cannot sign in.
     type: bool
   password:
     description:
-      - The password. Needed to make an account.
-      - It travels in the body of a request and is shown nowhere. Keep it in a vault.
+      - The password. Required to create an account.
+      - It is sent in the request body and never shown. Keep it in a vault.
     type: str
   update_password:
     description:
-      - V(on_create) gives O(password) to new accounts only.
-      - V(always) gives it to the account that is there, too. The task is changed if it was another one before; then
-        whoever was signed in must sign in again.
-      - With V(always) and O(password), check mode always reports a change, also where the password is this one
-        already, since it cannot be compared; so it says nothing of drift.
+      - V(on_create) sets O(password) only for new accounts.
+      - V(always) also sets it for an existing account. If the password differs, the task reports a change and existing
+        sessions must sign in again.
+      - With V(always) and O(password), check mode always reports a change, because it cannot compare the password; this
+        does not indicate drift.
     type: str
     choices: [always, on_create]
     default: on_create
@@ -66,19 +67,19 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Who may patch
+- name: Add an operator
   nanny.ops.user:
     email: op@example.com
     role: operator
     password: "{{ vault_op_password }}"
 
-- name: A password that was seen by others
+- name: Replace a leaked password
   nanny.ops.user:
     email: op@example.com
     password: "{{ vault_op_new_password }}"
     update_password: always
 
-- name: Away for a year
+- name: Disable an account
   nanny.ops.user:
     email: op@example.com
     disabled: true
@@ -87,17 +88,17 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 user:
-  description: The account; none for O(state=absent), and in check mode none that would be made.
+  description: The account; null for O(state=absent), and if check mode would create it.
   returned: success
   type: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: user-71c2
     email:
-      description: Its address.
+      description: Its e-mail address.
       type: str
       returned: always
       sample: op@example.com
@@ -112,7 +113,7 @@ user:
       returned: always
       sample: {team-default: operator}
     disabled:
-      description: Whether it is closed.
+      description: Whether it is disabled.
       type: bool
       returned: always
       sample: false
@@ -134,7 +135,7 @@ SPEC = {
 
 
 def work(module, plane):
-    """Make, change or remove the account."""
+    """Create, update or remove the account."""
     current = account_of(plane, module.params["email"])
     if module.params["state"] == "absent":
         if current and not module.check_mode:
@@ -149,7 +150,7 @@ def _create(module, plane):
     options = module.params
     lacking = [name for name in ("role", "password") if not options[name]]
     if lacking:
-        msg = "There is no account for %s; to make it, give: %s."
+        msg = "There is no account for %s; to create it, set: %s."
         module.fail_json(msg=msg % (options["email"], ", ".join(lacking)))
     body = {name: options[name] for name in ("email", "role", "password", "name", "team_id") if options[name]}
     created = None

@@ -11,7 +11,8 @@ module: user_info
 short_description: List user accounts
 version_added: 0.1.0
 description:
-  - Lists accounts by address, closed ones too; needs the role V(admin), and of a token the scope V(admin).
+  - Lists accounts sorted by address, including disabled ones. Requires the role V(admin), and for a token the scope
+    V(admin).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -25,7 +26,7 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Who is there
+- name: List all accounts
   nanny.ops.user_info:
   register: people
 """
@@ -39,17 +40,17 @@ users:
   elements: dict
   contains:
     id:
-      description: Its id.
+      description: Its ID.
       type: str
       returned: always
       sample: user-71c2
     email:
-      description: Its address.
+      description: Its e-mail address.
       type: str
       returned: always
       sample: op@example.com
     name:
-      description: How the person is called.
+      description: The display name.
       type: str
       returned: always
       sample: op
@@ -64,7 +65,7 @@ users:
       returned: always
       sample: {team-default: operator}
     disabled:
-      description: Whether it is closed.
+      description: Whether it is disabled.
       type: bool
       returned: always
       sample: false
@@ -76,7 +77,7 @@ SPEC = {"email": {"type": "str"}}
 
 
 def work(module, plane):
-    """Return the accounts that are wanted."""
+    """Return the accounts that match."""
     return {"changed": False, "users": plane.every("users", email=module.params["email"] or None)}
 
 

@@ -29,7 +29,7 @@ options:
     choices: [present, absent]
     default: present
   description:
-    description: A note for people.
+    description: A free-form description.
     type: str
   team:
     description: The name or ID of the team; needed if the token is valid in several.

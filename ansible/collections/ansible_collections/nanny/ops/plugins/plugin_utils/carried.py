@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the role ``patch`` carries of nanny-ops: its patch scripts, which system each is for, and how they are run."""
+"""The data bundled with the role ``patch``: patch scripts, their target systems, and how they are run."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ DATA = json.loads(_read("carried.json"))
 
 
 def script(name):
-    """Return the content of a carried script."""
+    """Return the content of a bundled script."""
     return _read("scripts", name)
 
 
 def system_ids(os_release):
-    """Return the words by which a system is known: its name with its version, then those it resembles."""
+    """Return a system's identifiers: its ID with its version, then those in ID_LIKE."""
     os_fields = {}
     for line in os_release.splitlines():
         key, sign, value = line.strip().partition("=")
@@ -44,9 +44,9 @@ def _unquoted(value):
 
 
 def script_for(ids):
-    """Return which carried script serves the first word that one serves, or no name and the reason if there is one.
+    """Return the bundled script for the first supported identifier, or an empty name and the reason, if any.
 
-    What is meant for one major version goes before what is for all.
+    A script for one major version takes precedence over a general one.
     """
     for system_id in ids:
         name, _sign, version = system_id.partition(":")

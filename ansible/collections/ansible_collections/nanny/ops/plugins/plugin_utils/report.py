@@ -1,8 +1,8 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a patch script's output means: its list of packages, and its notes in the shape of a report of nanny-ops.
+"""Parse a patch script's output: its list of packages, and its notes as a report of nanny-ops.
 
-A script may be a stranger's: what cannot be read is passed over, everything is bounded and fit for a terminal.
+A script is untrusted: unreadable parts are skipped, and all values are bounded and safe to print.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ MARK = b"nanny-note {"
 #: Characters of a name or version, of a path or repository, and of a word.
 NAME, PATH, WORD = 255, 4096, 64
 LIMITS = DATA["most"]
-#: Control characters, which drive terminals, and halves of surrogate pairs.
+#: Control characters and lone surrogates.
 UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, folded in DATA["secrets"]]
-#: What an agent reports of its own steps; here there are none.
+#: Report fields that only an agent fills.
 AGENT_FIELDS = {
     "steps": [],
     "probes": [],
@@ -36,19 +36,19 @@ MAX_LENGTHS = {"name": NAME, "version": NAME, "old_version": NAME, "action": WOR
 
 
 def plain(text):
-    """Return a text without what drives terminals."""
+    """Replace control characters in a text."""
     return UNPRINTABLE.sub("\N{REPLACEMENT CHARACTER}", text)
 
 
 def masked(text):
-    """Return a text in which what looks like a secret is stars."""
+    """Replace likely secrets in a text with asterisks."""
     for sign in SECRETS:
         text = sign.sub(lambda match: match.group(1) + "*" * len(match.group(2)), text)
     return text
 
 
 def without_secrets(value):
-    """Return a value of JSON in which each text is masked."""
+    """Mask likely secrets in all strings of a JSON value."""
     if isinstance(value, dict):
         return {key: without_secrets(item) for key, item in value.items()}
     if isinstance(value, list):
@@ -108,7 +108,7 @@ def _field(entry, key):
 
 
 def notes(stdout):
-    """Return a report, and how the script says that it ended: partial, blocked, quarantined or nothing."""
+    """Return a report and the script's own outcome: partial, blocked, quarantined, disk_full or empty."""
     report = {
         "left": [],
         "conffiles": [],

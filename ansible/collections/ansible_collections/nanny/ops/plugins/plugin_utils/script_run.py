@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One run of one script on one target over a connection that may be lost in between."""
+"""Run one script on one target over a connection that may be lost."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ import hashlib
 from ansible_collections.nanny.ops.plugins.plugin_utils import target_shell
 from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 
-#: How often a run whose connection was lost is asked for, and seconds between.
+#: Attempts to fetch the result after a lost connection, and seconds between them.
 TRIES, PAUSE = 12, 10.0
-#: Seconds between two looks whether a target has begun anew.
+#: Seconds between checks whether a target has rebooted.
 REBOOT_POLL_INTERVAL = 5.0
 
 
 class NoResponse(Exception):
-    """The target does not answer, or its answer was cut off."""
+    """The target does not respond, or its response was truncated."""
 
 
 class Refused(Exception):
-    """A script was not begun: ``word`` says why, ``more`` what about."""
+    """A script was not started: ``word`` is the reason's keyword, ``more`` its detail."""
 
     def __init__(self, word, more=""):
-        """Take both."""
+        """Store keyword and detail."""
         super().__init__(word)
         self.word, self.more = word, more
 
@@ -36,30 +36,30 @@ class Ended:
     """How a script ended: its exit code, the seconds it took, and its outputs as bytes."""
 
     def __init__(self, code, seconds, stdout, stderr):
-        """Take them."""
+        """Store the result."""
         self.code, self.seconds, self.stdout, self.stderr = code, seconds, stdout, stderr
 
 
 class ScriptRun:
     """Runs scripts on a target.
 
-    ``ask`` takes a line for the target's shell and the bytes of its stdin and returns the text of its stdout; it raises
-    Unheard. ``reset`` drops the connection, ``sleep`` takes seconds, ``mark`` is a word that nobody else has.
-    What a run keeps on the target lies in ``folder`` there.
+    ``execute`` takes a command line for the target's shell and its stdin as bytes, and returns its stdout as text; it
+    raises NoResponse. ``reset`` drops the connection, ``sleep`` takes seconds, and ``mark`` is a unique word.
+    The files of a run are kept in ``folder`` on the target.
     """
 
-    def __init__(self, ask, reset, sleep, mark, environment=None, folder=target_shell.FOLDER):
-        """Take the ways to the target."""
-        self.execute, self.reset, self.sleep, self.mark = ask, reset, sleep, mark
+    def __init__(self, execute, reset, sleep, mark, environment=None, folder=target_shell.FOLDER):
+        """Store the connection's functions."""
+        self.execute, self.reset, self.sleep, self.mark = execute, reset, sleep, mark
         self.environment, self.folder = environment, folder
 
     def inspect(self):
-        """Return the target's os-release, and a word for this run of the machine. Raises Unheard."""
+        """Return the target's os-release, and an identifier of its current boot. Raises NoResponse."""
         reply = self._call(target_shell.INSPECT)
         return reply.get("system", ("", ""))[1], reply.get("life", ("", ""))[0]
 
     def run(self, script, interpreter, arguments, limit):
-        """Bring and run a script for ``limit`` seconds at most; return how it ended. Raises Refused, Lost."""
+        """Copy and run a script for at most ``limit`` seconds; return how it ended. Raises Refused, Lost."""
         sha256 = hashlib.sha256(script).hexdigest()
         words = [self.folder, DATA["output_cap"], target_shell.LOCK, sha256, limit, DATA["supervise"], DATA["halt"]]
         call = [*interpreter, self.folder + "/script", *arguments]
@@ -70,13 +70,13 @@ class ScriptRun:
         return _ended(reply)
 
     def clear(self):
-        """Remove what the run has left. Raises Unheard."""
+        """Remove the run's files. Raises NoResponse."""
         self._call(target_shell.CLEAR, self.folder)
 
     def restart(self, limit, clock):
         """Reboot the target; return whether it did so and answered within ``limit`` seconds.
 
-        Raises Refused, Unheard.
+        Raises Refused, NoResponse.
         """
         _system, before = self.inspect()
         _raise_refusal(self._call(target_shell.RESTART))
@@ -92,7 +92,7 @@ class ScriptRun:
         return False
 
     def _collect(self, limit):
-        """Ask for a run whose connection was lost. Raises Lost."""
+        """Fetch the result of a run whose connection was lost. Raises Lost."""
         for _try in range(TRIES):
             self.sleep(PAUSE)
             try:
@@ -100,13 +100,13 @@ class ScriptRun:
                 return self._call(target_shell.COLLECT, self.folder, DATA["output_cap"], limit)
             except NoResponse:
                 continue
-        raise Lost("The connection was lost, and the target did not answer any more.")
+        raise Lost("The connection was lost, and the target no longer responds.")
 
     def _call(self, program, *arguments, stdin=b""):
         line = target_shell.command(program, self.mark, *arguments, environment=self.environment)
         reply = target_shell.parse_reply(self.execute(line, stdin), self.mark)
         if not reply:
-            raise NoResponse("The target's answer was cut off.")
+            raise NoResponse("The target's response was truncated.")
         return reply
 
 

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What runs on a target, as POSIX sh: it needs no Python there, and works under dash, busybox ash and bash.
 
-Each program takes a mark as its first argument and begins the lines with it that are its answer, so that a greeting of
-the login shell or a word of ssh is never taken for one.
+Each program takes a mark as its first argument and prefixes its reply lines with it, so that a login banner or a
+message of ssh is never mistaken for a reply.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import shlex
 
 from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 
-#: Where a run lies: private, and on a disk, as its outputs may be larger than a small container's memory.
-FOLDER = "/var/tmp/nanny-ops-agentless"  # noqa: S108  made with mkdir -m 0700, and believed only if it is root's
-#: Held while a run begins and for as long as its connection lives; empty, and gone with the next start.
+#: The directory of a run: private, and on disk, since outputs may exceed a small container's memory.
+FOLDER = "/var/tmp/nanny-ops-agentless"  # noqa: S108  created with mode 0700, trusted only if root owns it
+#: Held while a run starts and for as long as its connection lasts; empty, and removed by a reboot.
 LOCK = "/run/nanny-ops-patch.lock"
 
 #: Identifies a boot. A container has its host's boot id, so the start time of its first process is used.
@@ -44,9 +44,9 @@ print_result() {
 no() { printf '%s refused %s\\n' "$mark" "$(echo "$*" | tr '\\n' ' ')"; printf '%s end\\n' "$mark"; exit 0; }
 """
 
-#: Arguments: mark, folder, bytes to send of each output, lock, SHA-256, seconds, the carried programs that supervise
-#: and halt a run, the call of the script. The script comes by stdin. A run whose connection was lost goes on without
-#: the lock, and is known by the process that its folder names.
+#: Arguments: mark, folder, bytes to send of each output, lock, SHA-256, seconds, the bundled programs that supervise
+#: and halt a run, the script's command. The script comes on stdin. A run whose connection was lost continues without
+#: the lock, and is recognised by the process recorded in its folder.
 BEGIN = (
     DATA["alive"]
     + _REPORT
@@ -63,8 +63,8 @@ flock -n 9 || no busy
 for other in "${folder%-*}"-*; do
     if [ -d "$other" ] && [ ! -L "$other" ] && [ -O "$other" ] && alive "$other"; then no busy; fi
 done
-said=$({ rm -rf -- "$folder" && mkdir -m 0700 -- "$folder" && printf '%s' "$mark" >"$folder/mark" &&
-    cat >"$folder/script" && chmod 0700 "$folder/script"; } 2>&1) || no folder "$said"
+error=$({ rm -rf -- "$folder" && mkdir -m 0700 -- "$folder" && printf '%s' "$mark" >"$folder/mark" &&
+    cat >"$folder/script" && chmod 0700 "$folder/script"; } 2>&1) || no folder "$error"
 sum=$(sha256sum <"$folder/script")
 [ "${sum%% *}" = "$sha256" ] || no torn
 command -v "$1" >/dev/null || no interpreter "$1"
@@ -93,13 +93,13 @@ print_result "$(cat "$folder/code")"
 """
 )
 
-#: Arguments: mark, folder. Removes what a run has left, unless it is another run's by now.
+#: Arguments: mark, folder. Removes a run's files, unless they now belong to another run.
 CLEAR = """
 [ "$(cat "$2/mark" 2>/dev/null)" != "$1" ] || rm -rf -- "$2"
 printf '%s end\\n' "$1"
 """
 
-#: Arguments: mark. Begins a restart that does not wait for this connection to end.
+#: Arguments: mark. Starts a reboot that does not wait for this connection to end.
 RESTART = """
 mark=$1
 set -- reboot
@@ -111,7 +111,7 @@ printf '%s end\\n' "$mark"
 
 
 def command(program, mark, *arguments, environment=None):
-    """Return the line that runs a program with the environment that scripts have, and ``environment`` beside it."""
+    """Return the command line that runs a program with the scripts' environment plus ``environment``."""
     values = {**DATA["environment"], **(environment or {})}
     settings = ["%s=%s" % pair for pair in sorted(values.items())]
     argv = ["env", "-i", *settings, "sh", "-c", program, "sh", mark, *map(str, arguments)]

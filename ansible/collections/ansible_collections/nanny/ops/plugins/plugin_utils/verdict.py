@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a run came to, in the words of nanny-ops: an outcome, and a reason that a person understands."""
+"""Map the result of a run to an outcome of nanny-ops and a readable reason."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from ansible_collections.nanny.ops.plugins.plugin_utils import report
 from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 
 GOOD = ("ok", "nothing_to_do")
-#: Why a script was not begun, by the word that the target reports.
+#: Outcome and reason for a script that was not started, by the keyword that the target reports.
 REFUSED = {
-    "busy": ("blocked", "Another patch run is at work on the target; there is one at a time."),
+    "busy": ("blocked", "Another patch run is in progress on the target; only one runs at a time."),
     "torn": ("checksum_mismatch", "The script that arrived on the target is not the one that was sent."),
     "lacks": ("unsupported", "The target lacks %s."),
-    "interpreter": ("interpreter_missing", "The script wants %s, which the target does not have."),
-    "folder": ("agent_error", "The script could not be laid into a private folder in /var/tmp: %s"),
+    "interpreter": ("interpreter_missing", "The script needs %s, which the target does not have."),
+    "folder": ("agent_error", "The script could not be copied to a private folder in /var/tmp: %s"),
     "root": ("refused", "Patches need root: connect as root, or use become."),
 }
 
 
 def refused(word, more):
-    """Return outcome and reason for a script that was not begun."""
-    outcome, reason = REFUSED.get(word, ("agent_error", "The target said: %s" % word))
+    """Return outcome and reason for a script that was not started."""
+    outcome, reason = REFUSED.get(word, ("agent_error", "The target reported: %s" % word))
     if "No space left on device" in more:
         outcome = "disk_full"
     more = report.plain(report.masked(more))[:300]
@@ -57,7 +57,7 @@ def _failure(ended):
 
 
 def operation(name, mode, outcome, reason, ended=None, holds=()):
-    """Return a run's result, named and shaped as an order of the control plane.
+    """Return a run's result in the format of an order of the control plane.
 
     ``holds`` are packages with the reasons for which they are held back.
     """

@@ -1,6 +1,6 @@
 ---
-# A node, a cluster's quorum or a backup is lost: your tasks notify somebody, once for each time.
-- name: Follow nodes that are lost
+# A node, a cluster's quorum or a backup is lost: your tasks send a notification, once per event.
+- name: Handle lost nodes
   hosts: localhost
   sources:
     - name: fleet
@@ -12,7 +12,7 @@
         feedback: true
         limit_to_host: false
   rules:
-    - name: Something is lost
+    - name: A node, quorum or backup is lost
       condition: event.nanny.kind in ["node.offline", "node.resting", "quorum.lost", "backup.failed"]
       action:
         run_playbook:

@@ -1,6 +1,6 @@
 ---
-# Whatever a patch came to: your tasks follow it, once for each order.
-- name: Follow patches
+# Runs your tasks after a patch with any outcome, once per order.
+- name: Handle ended patches
   hosts: localhost
   sources:
     - name: fleet
@@ -12,7 +12,7 @@
         feedback: true
         limit_to_host: false
   rules:
-    - name: A patch has ended, or which have is not known any more
+    - name: A patch has ended, or events were missed
       condition: event.nanny.kind in ["patch.ended", "gap"]
       action:
         run_playbook:

@@ -1,6 +1,6 @@
 ---
-# A patch that needs somebody: your tasks notify them, once for each order.
-- name: Follow patches that failed
+# A patch needs attention: your tasks send a notification, once per order.
+- name: Handle failed patches
   hosts: localhost
   sources:
     - name: fleet
@@ -12,7 +12,7 @@
         feedback: true
         limit_to_host: false
   rules:
-    - name: A patch needs somebody
+    - name: A patch needs attention
       condition: event.nanny.kind == "patch.ended" and event.nanny.detail.outcome not in ["ok", "nothing_to_do"]
       action:
         run_playbook:
@@ -21,7 +21,7 @@
             nanny_tasks: "{{ NANNY_OPS_TASKS }}"
             nanny_done: "{{ NANNY_OPS_STATE }}/patch_failed"
 
-    - name: What was missed is not known any more
+    - name: Events were missed
       condition: event.nanny.kind == "gap"
       action:
         run_playbook:

@@ -1,6 +1,6 @@
 ---
-# A host or guest must be restarted for what was installed: your tasks order it, once for each time.
-- name: Follow restarts that are needed
+# A host or guest needs a restart after an update: your tasks order it, once per event.
+- name: Handle required restarts
   hosts: localhost
   sources:
     - name: fleet

@@ -4,5 +4,5 @@
     name: nanny-agent.service
     state: restarted
   when:
-    - agent_identity.stat.exists # who has just been enrolled is started after this
+    - agent_identity.stat.exists # a newly enrolled agent is started later
     - not ansible_check_mode or agent_is_there

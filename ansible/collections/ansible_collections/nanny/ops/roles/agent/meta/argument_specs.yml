@@ -6,41 +6,41 @@ argument_specs:
     author:
       - The authors of nanny-ops
     description:
-      - Brings a node to the wanted version of the agent from a file that lies on the controller, so that the node needs
-        no internet and its own Python is not changed. Writes settings and policy, enrols the machine where it has no
-        identity, and waits until the control plane has heard of it.
-      - Tested on Debian 12 and 13. Other systems with systemd and Python 3.11 to 3.13 take the same tasks with
+      - Installs the requested version of the agent from a file on the controller, so that the node needs no internet
+        access and its own Python is not changed. Writes settings and policy, enrols the machine if it has no identity,
+        and waits until the agent reports to the control plane.
+      - Tested on Debian 12 and 13. Other systems with systemd and Python 3.11 to 3.13 use the same tasks with
         O(agent_wheelhouse), untested.
     options:
       agent_state:
         description:
-          - V(present) installs or changes to the version of the given file, also an older one.
-          - V(absent) takes programs and units away; settings, identity and results stay for the next time.
-          - V(purged) takes all of it away, and ends the trust in the identity where O(agent_revoke).
+          - V(present) installs, upgrades or downgrades to the version of the given file.
+          - V(absent) removes programs and units, and keeps settings, identity and results.
+          - V(purged) removes everything, and revokes the identity if O(agent_revoke) is true.
         type: str
         choices: [present, absent, purged]
         default: present
       agent_package:
         description:
-          - Debian package on the controller, made by C(./run package). Its version is read from its name.
-          - One of O(agent_package) and O(agent_wheelhouse) is needed for O(agent_state=present).
+          - Debian package on the controller, built by C(./run package). The version is read from its name.
+          - Either O(agent_package) or O(agent_wheelhouse) is required for O(agent_state=present).
         type: path
         default: ""
       agent_wheelhouse:
-        description: File on the controller, made by C(./run wheelhouse). Its version is read from its name.
+        description: File on the controller, built by C(./run wheelhouse). The version is read from its name.
         type: path
         default: ""
       agent_url:
         description:
-          - Address of the control plane as the node reaches it; E(NANNY_OPS_URL) unless given.
-          - Needed for O(agent_state=present).
+          - URL of the control plane as seen from the node. Defaults to E(NANNY_OPS_URL).
+          - Required for O(agent_state=present).
         type: str
       agent_ca_certificate:
-        description: Certificates in PEM of a private authority that signs the certificate of the control plane.
+        description: Certificates in PEM of a private CA that signs the control plane's certificate.
         type: str
         default: ""
       agent_pin_sha256:
-        description: SHA-256 in hex of the certificate of the control plane itself, where it is self-signed.
+        description: SHA-256 in hex of the control plane's certificate, if it is self-signed.
         type: str
         default: ""
       agent_settings:
@@ -48,64 +48,65 @@ argument_specs:
         type: dict
         default: {}
       agent_helper_settings:
-        description: Settings for C(helper.toml) of the privileged helper; nothing is written without any.
+        description: Settings for C(helper.toml) of the privileged helper; the file is not written if there are none.
         type: dict
         default: {}
       agent_policy:
         description:
-          - What may be done to the machine, by the keys in C(docs/policy.md).
-          - Without it the file is left as it is, and where there is none only looking is allowed. An empty dictionary
+          - The machine's policy, with the keys in C(docs/policy.md).
+          - If unset, the file is left unchanged; without a file, only read-only work is allowed. An empty dictionary
             allows all patches.
         type: dict
       agent_trusted_keys:
-        description: Lines of C(trusted-keys), where the owner names the keys that must sign scripts.
+        description: Lines of C(trusted-keys), the keys that must sign scripts.
         type: list
         elements: str
         default: []
       agent_pve_token:
         description:
-          - Token of Proxmox VE that may look, written V(user@realm!name=secret).
-          - What the role P(nanny.ops.proxmox_access#role) has made in the same play unless given; without either the
-            node keeps what it has.
+          - Read-only Proxmox VE token, in the form V(user@realm!name=secret).
+          - Defaults to the token that the role P(nanny.ops.proxmox_access#role) created in the same play; without
+            either, the node keeps its token.
         type: str
         default: ""
       agent_pve_job_token:
         description:
-          - Token of Proxmox VE for jobs that protect guests by snapshots and backups.
-          - What the role P(nanny.ops.proxmox_access#role) has made in the same play unless given.
+          - Proxmox VE token for jobs that protect guests with snapshots and backups.
+          - Defaults to the token that the role P(nanny.ops.proxmox_access#role) created in the same play.
         type: str
         default: ""
       agent_enrolment:
         description:
-          - V(token) asks the control plane for a token that serves once, for this host.
-          - V(device) lets the machine ask for a code and allows it with the token of the operator.
-          - V(none) leaves enrolment to somebody else; the agent is then not started before.
+          - V(token) requests a single-use token for this host from the control plane.
+          - V(device) requests a device code on the machine and approves it with the operator's token.
+          - V(none) skips enrolment; the agent is not started until it is enrolled.
         type: str
         choices: [token, device, none]
         default: token
       agent_enrolment_tags:
-        description: Tags that the agent gets, with O(agent_enrolment=token).
+        description: Tags for the agent, with O(agent_enrolment=token).
         type: list
         elements: str
         default: []
       agent_enrolment_seconds:
-        description: How long the token for one enrolment lives.
+        description: Lifetime of the enrolment token in seconds.
         type: int
         default: 600
       agent_operator_url:
-        description: Address of the control plane as the controller reaches it; E(NANNY_OPS_URL), or else O(agent_url).
+        description: URL of the control plane as seen from the controller. Defaults to E(NANNY_OPS_URL), or else
+          O(agent_url).
         type: str
       agent_operator_token:
-        description: Token of automation that may enrol and revoke; E(NANNY_OPS_TOKEN) unless given.
+        description: API token that may enrol and revoke agents. Defaults to E(NANNY_OPS_TOKEN).
         type: str
       agent_operator_ca_file:
-        description: File with the certificates that the controller trusts; E(NANNY_OPS_CA_FILE) unless given.
+        description: File with the CA certificates that the controller trusts. Defaults to E(NANNY_OPS_CA_FILE).
         type: str
       agent_revoke:
-        description: Whether O(agent_state=purged) ends the trust in the identity on the control plane.
+        description: Whether O(agent_state=purged) revokes the identity on the control plane.
         type: bool
         default: true
       agent_healthy_seconds:
-        description: How long the control plane may take to hear of the agent; 0 does not wait.
+        description: Seconds to wait for the agent's first report; 0 does not wait.
         type: int
         default: 60

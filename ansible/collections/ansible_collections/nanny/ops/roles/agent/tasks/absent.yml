@@ -1,24 +1,24 @@
 ---
-- name: Read its identity
+- name: Read the agent's identity
   ansible.builtin.command:
     argv: [sed, --quiet, 's/.*"agent_id": *"\([^"]*\)".*/\1/p', "{{ agent_token_file }}"]
   register: agent_identity
-  changed_when: false # only looks; nothing but the id is read
+  changed_when: false # read-only; nothing but the id is read
   failed_when: false # without an identity there is nothing to revoke
   check_mode: false
 
-- name: Check which package is there
+- name: Check which package is installed
   ansible.builtin.command:
     argv: [dpkg-query, --show, "--showformat=${db:Status-Abbrev}", nanny-agent]
   register: agent_installed
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: false # none is there, or no dpkg
   check_mode: false
 
 - name: Remove the package
   ansible.builtin.command:
     argv: [dpkg, "--{{ 'purge' if agent_state == 'purged' else 'remove' }}", nanny-agent]
-  changed_when: true # it is reached only where there is something to remove
+  changed_when: true # runs only if there is something to remove
   when: agent_installed.stdout | trim in ["ii", "iU", "iF", "hi"] + (["rc"] if agent_state == "purged" else [])
 
 - name: Check for a wheelhouse
@@ -29,13 +29,13 @@
     depth: 2
   register: agent_installers
 
-- name: Remove what the wheelhouse installed
+- name: Remove the wheelhouse installation
   ansible.builtin.command:
     argv: ["{{ agent_installers.files[0].path }}", --remove]
     removes: /etc/systemd/system/nanny-agent.service
   when: agent_installers.files | length > 0
 
-- name: Remove what installers were kept
+- name: Remove cached installers
   ansible.builtin.file:
     path: "{{ agent_cache }}"
     state: absent
@@ -65,7 +65,7 @@
     state: absent
   when: agent_state == "purged"
 
-- name: Remove the folder for settings where nothing else lies in it
+- name: Remove the settings directory if it is empty
   ansible.builtin.command:
     argv: [rmdir, --ignore-fail-on-non-empty, --verbose, /etc/nanny-ops]
     removes: /etc/nanny-ops
@@ -73,7 +73,7 @@
   changed_when: "'removing' in agent_folder.stdout"
   when: agent_state == "purged"
 
-# What the inventory knows goes before what the machine reports, which may be another one's identity.
+# The inventory takes precedence over the machine, which could report another agent's identity.
 - name: Revoke the identity
   nanny.ops.agent:
     url: "{{ agent_operator_url }}"

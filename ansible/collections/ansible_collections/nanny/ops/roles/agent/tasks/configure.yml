@@ -18,7 +18,7 @@
     settings: "{{ agent_connection | combine(agent_authority, agent_pin, agent_settings) }}"
   notify: Restart the agent
 
-- name: Write what the owner allows and trusts
+- name: Write the policy and the trusted keys
   ansible.builtin.copy:
     content: "{{ item.content }}"
     dest: "{{ item.path }}"
@@ -39,8 +39,8 @@
     mode: "0700"
   when: agent_pve_token != ""
 
-# A module that edits lines gets its text by pipelining; one that copies would make a file on the controller.
-- name: Write the token of Proxmox VE that may look
+# A line-editing module gets its text by pipelining; copy would create a file on the controller.
+- name: Write the read-only Proxmox VE token
   ansible.builtin.lineinfile:
     path: /etc/credstore/nanny-agent.pve-token
     regexp: .
@@ -55,7 +55,7 @@
   notify: Restart the agent
   when: agent_pve_token != ""
 
-- name: Write the token of Proxmox VE for jobs
+- name: Write the Proxmox VE token for jobs
   ansible.builtin.lineinfile:
     path: /etc/nanny-ops/pve-job-token
     regexp: .

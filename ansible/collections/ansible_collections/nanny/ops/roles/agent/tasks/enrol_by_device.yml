@@ -9,7 +9,7 @@
       - "{{ agent_program }}"
       - register
   register: agent_asked
-  changed_when: true # a code waits to be allowed then
+  changed_when: true # a code now awaits approval
 
 - name: Read the code
   ansible.builtin.command:
@@ -21,12 +21,12 @@
       - --no-pager
       - --lines=20
   register: agent_code
-  changed_when: false # only looks
+  changed_when: false # read-only
   until: agent_code.stdout is search("The code is good")
   retries: 20
   delay: 1
 
-- name: Allow it with the operator's token
+- name: Approve the code with the operator's token
   ansible.builtin.uri:
     url: "{{ agent_operator_url }}/api/auth"
     method: POST

@@ -1,5 +1,5 @@
 ---
-# Pipelining keeps the module and its arguments off the disk, here and there.
+# Pipelining keeps the module and its arguments off the disks of controller and node.
 - name: Request a single-use token
   nanny.ops.enrollment_token:
     url: "{{ agent_operator_url }}"
@@ -22,7 +22,7 @@
     stdin: "{{ agent_enrolment_answer.secret }}"
   register: agent_enrolled
   changed_when: agent_enrolled.rc | default(1) == 0
-  failed_when: false # the next task says why, which no_log would hide
+  failed_when: false # the next task reports the error, which no_log would hide
   no_log: true
   vars:
     ansible_pipelining: true

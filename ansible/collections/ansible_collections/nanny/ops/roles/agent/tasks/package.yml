@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [dpkg-query, --show, "--showformat=${db:Status-Abbrev}${Version}", nanny-agent]
   register: agent_installed
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: agent_installed.rc not in [0, 1]
   check_mode: false
 
@@ -11,7 +11,7 @@
   ansible.builtin.command:
     argv: [dpkg, --verify, nanny-agent]
   register: agent_verified
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: agent_verified.rc not in [0, 1]
   check_mode: false
   when: agent_installed.stdout.startswith("ii ")
@@ -29,7 +29,7 @@
         group: root
         mode: "0755"
 
-    - name: Bring the package
+    - name: Copy the package
       ansible.builtin.copy:
         src: "{{ agent_file }}"
         dest: "{{ agent_cache }}/{{ agent_package | basename }}"
@@ -43,7 +43,7 @@
       environment:
         DEBIAN_FRONTEND: noninteractive
       register: agent_dpkg
-      changed_when: true # it is reached only where something differs
+      changed_when: true # runs only if something differs
       until: agent_dpkg.rc == 0 or "locked by another process" not in agent_dpkg.stderr
       retries: 10
       delay: 6

@@ -31,5 +31,5 @@
     - name: Run the installer
       ansible.builtin.command:
         argv: ["{{ agent_cache }}/{{ agent_version }}/install.sh", --service]
-      changed_when: true # it is reached only where the version or the units differ
+      changed_when: true # runs only if the version or the units differ
       notify: Restart the agent

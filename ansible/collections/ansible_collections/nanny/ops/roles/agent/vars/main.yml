@@ -3,7 +3,7 @@ agent_home: /opt/nanny-agent
 agent_program: "{{ agent_home }}/bin/nanny-agent"
 agent_cache: /var/cache/nanny-agent
 agent_token_file: /var/lib/nannyagent/token.json
-# What a guest reports is not believed: a host that has an agent is in the inventory as a host, too.
+# A guest's own report is not trusted: a host that has an agent is in the inventory as a host, too.
 agent_known_as: >-
   {{ nanny_agent_id | default(agent_identity.stdout if nanny is not defined and nanny_guest_id is not defined
      else nanny.agent_id if nanny is defined and nanny.kind == 'host' else '') }}
@@ -13,9 +13,9 @@ agent_version: >-
      else agent_wheelhouse | basename | regex_replace('^nanny-agent-(.+)[.]tar$', '\1') if agent_wheelhouse
      and agent_wheelhouse | basename is match('nanny-agent-.+[.]tar$')
      else '' }}
-# In check mode units that a package or an installer would bring are not there, and cannot be asked for.
+# In check mode the units of a package or installer do not exist yet and cannot be queried.
 agent_is_there: "{{ agent_installed.stdout.startswith('ii ') if agent_package else agent_unit.stat.exists }}"
-# Ansible looks for files beside roles and playbooks; a person names one from where they stand.
+# Ansible searches beside roles and playbooks, but users give paths relative to their working directory.
 agent_from_here: "{{ ['.' | realpath, agent_package or agent_wheelhouse] | path_join }}"
 agent_file: "{{ agent_from_here if agent_from_here is file else agent_package or agent_wheelhouse }}"
 agent_template: settings.toml.j2

@@ -5,7 +5,7 @@
     state: restarted
   when: not ansible_check_mode or control_plane_installed
 
-- name: Read the units again
+- name: Reload systemd units
   ansible.builtin.systemd_service:
     daemon_reload: true
   when: not ansible_check_mode or control_plane_installed

@@ -6,27 +6,27 @@ argument_specs:
     author:
       - The authors of nanny-ops
     description:
-      - Brings a machine from nothing to a running control plane. Programs come from a file that lies on the controller,
-        so that the machine needs no internet and its own Python is not changed; only PostgreSQL, where it is wanted,
-        comes from Debian. Makes the certificate, the first account and backups, and waits until it serves.
-      - Remembers for the rest of the play what agents need as C(control_plane_address),
+      - Installs and starts a control plane. Programs come from a file on the controller, so that the machine needs no
+        internet access and its own Python is not changed; only the optional PostgreSQL comes from Debian. Sets up the
+        certificate, the first account and backups, and waits until the service is ready.
+      - Sets the facts that agents need for the rest of the play, C(control_plane_address),
         C(control_plane_ca_certificate) and, for a self-signed certificate, C(control_plane_pin_sha256).
-      - Tested on Debian 12 and 13. Other systems with systemd and Python 3.11 to 3.13 take the same tasks, untested;
+      - Tested on Debian 12 and 13. Other systems with systemd and Python 3.11 to 3.13 use the same tasks, untested;
         O(control_plane_database=postgresql) needs apt.
     options:
       control_plane_state:
         description:
-          - V(present) installs or changes to the version of the given file. Before it changes to another version it
-            makes a backup; the database is brought along when the new version starts, and is not taken back.
-          - V(absent) takes programs and units away; settings, database, certificate and backups stay.
-          - V(purged) takes all of it away, backups and the database in a local PostgreSQL included.
+          - V(present) installs the version of the given file. A backup is made before the version changes; the new
+            version migrates the database when it starts, and the migration is not reverted.
+          - V(absent) removes programs and units, and keeps settings, database, certificate and backups.
+          - V(purged) removes everything, including backups and the database in a local PostgreSQL.
         type: str
         choices: [present, absent, purged]
         default: present
       control_plane_wheelhouse:
         description:
-          - File C(nanny-ops-VERSION.tar) on the controller, made by C(./run wheelhouse). Its version is read from its
-            name. Needed for O(control_plane_state=present).
+          - File C(nanny-ops-VERSION.tar) on the controller, built by C(./run wheelhouse). The version is read from its
+            name. Required for O(control_plane_state=present).
         type: path
         default: ""
       control_plane_host:
@@ -38,12 +38,12 @@ argument_specs:
         default: 8443
       control_plane_names:
         description:
-          - Host names and addresses by which people and agents reach it, for O(control_plane_tls=own). By default the
+          - Host names and addresses by which users and agents reach it, for O(control_plane_tls=own). Defaults to the
             address that Ansible uses and the name in the inventory.
         type: list
         elements: str
       control_plane_url:
-        description: Address that people and agents use; by default the first of O(control_plane_names) and the port.
+        description: URL that users and agents use. Defaults to the first of O(control_plane_names) and the port.
         type: str
       control_plane_settings:
         description: Further settings for C(control.toml), described in C(docs/settings.md). Unknown ones are refused.
@@ -243,113 +243,113 @@ argument_specs:
             type: str
       control_plane_tls:
         description:
-          - V(own) makes an authority on the machine, whose key never leaves it, and a certificate for
-            O(control_plane_names), which a timer renews a month before its end. Agents trust the authority, so that a
-            renewal changes nothing for them.
+          - V(own) creates a CA on the machine, whose key never leaves it, and a certificate for O(control_plane_names),
+            which a timer renews a month before it expires. Agents trust the CA, so a renewal does not affect them.
           - V(given) uses O(control_plane_tls_certificate) and O(control_plane_tls_key).
-          - V(none) listens on loopback for a reverse proxy on the same machine, which ends TLS. An example for nginx is
-            in C(packaging/control/nginx.conf).
+          - V(none) listens on loopback for a reverse proxy on the same machine, which terminates TLS. An example for
+            nginx is in C(packaging/control/nginx.conf).
         type: str
         choices: [own, given, none]
         default: own
       control_plane_tls_certificate:
-        description: File on the controller with the certificate and those between it and its authority, in PEM.
+        description: File on the controller with the certificate and its intermediate certificates, in PEM.
         type: path
         default: ""
       control_plane_tls_key:
-        description: File on the controller with the private key in PEM; it may be encrypted by Ansible's vault.
+        description: File on the controller with the private key in PEM; it may be encrypted with Ansible Vault.
         type: path
         default: ""
       control_plane_tls_authority:
-        description: File on the controller with the authority of that certificate, where agents do not know it anyway.
+        description: File on the controller with the CA of that certificate, if agents do not already trust it.
         type: path
         default: ""
       control_plane_ca_file:
         description:
-          - File on the controller that gets the certificate of the authority, for the modules and inventories of this
-            collection. It is no secret. Empty writes none.
+          - File on the controller to write the CA certificate to, for the modules and inventories of this collection.
+            It is not secret. If empty, no file is written.
         type: path
         default: ""
       control_plane_database:
         description:
-          - V(sqlite) needs no server and serves some thousand agents.
+          - V(sqlite) needs no server and handles a few thousand agents.
           - V(postgresql) installs PostgreSQL from Debian on the machine, with a role and a database that the service
-            reaches by the local socket, without a password.
-          - V(url) uses a database that is there, by O(control_plane_database_url_file).
-          - Data do not move from one to the other.
+            reaches through the local socket, without a password.
+          - V(url) uses an existing database, set by O(control_plane_database_url_file).
+          - Data is not migrated between databases.
         type: str
         choices: [sqlite, postgresql, url]
         default: sqlite
       control_plane_database_url_file:
         description:
-          - File on the controller with the address, such as V(postgresql://user:password@host/database); it may be
-            encrypted by Ansible's vault. On the machine it becomes a credential that only root can read.
+          - File on the controller with the URL, such as V(postgresql://user:password@host/database); it may be
+            encrypted with Ansible Vault. On the machine it becomes a credential that only root can read.
           - Backups need C(pg_dump) of the server's version on the machine.
         type: path
         default: ""
       control_plane_admin_email:
-        description: E-mail address of the first account, an admin of the installation. Empty makes none.
+        description: E-mail address of the first account, an admin of the installation. If empty, no account is created.
         type: str
         default: ""
       control_plane_admin_password:
         description:
-          - Its password, used only where there is no such account; E(NANNY_OPS_ADMIN_PASSWORD) unless given.
-          - Without one, one is made up and kept on the machine in C(/etc/nanny-ops/first-password), for root alone.
+          - Its password, used only if the account does not exist. Defaults to E(NANNY_OPS_ADMIN_PASSWORD).
+          - If unset, one is generated and stored on the machine in C(/etc/nanny-ops/first-password), readable only by
+            root.
         type: str
       control_plane_backup:
-        description: Whether a timer makes backups into C(backup_dir). One before an upgrade is made in any case.
+        description: Whether a timer writes backups to C(backup_dir). A backup is always made before an upgrade.
         type: bool
         default: true
       control_plane_backup_time:
-        description: When, as C(OnCalendar) of systemd.
+        description: The backup schedule, as C(OnCalendar) of systemd.
         type: str
         default: "*-*-* 02:30:00"
       control_plane_healthy_seconds:
-        description: How long it may take until it serves; 0 does not wait.
+        description: Seconds to wait until the service is ready; 0 does not wait.
         type: int
         default: 90
   token:
-    short_description: Make a token with which the rest of a play enrols agents
+    short_description: Create a token with which the rest of a play enrols agents
     version_added: 0.1.0
     author:
       - The authors of nanny-ops
     description:
-      - Makes a token straight in the database of the machine and remembers it for this run as C(control_plane_token),
-        with C(token) and C(id). It is written to no file.
-      - Where hosts are named, only if one of them has no identity as an agent yet.
+      - Creates a token directly in the machine's database and sets the fact C(control_plane_token), with C(token) and
+        C(id), for this run. It is not written to any file.
+      - If hosts are given, the token is created only if one of them is not enrolled yet.
     options:
       control_plane_admin_email:
         description: E-mail address of the account that it acts for.
         type: str
         required: true
       control_plane_token_name:
-        description: What it is called in lists.
+        description: The name of the token.
         type: str
         default: rollout
       control_plane_token_minutes:
-        description: How long it lives.
+        description: The lifetime of the token in minutes.
         type: int
         default: 60
       control_plane_token_scopes:
-        description: What it may do.
+        description: The scopes of the token.
         type: list
         elements: str
         choices: [read, patch, enrol, admin]
         default: [read, enrol, admin]
       control_plane_token_hosts:
-        description: Hosts of the inventory that are to be enrolled with it.
+        description: Inventory hosts to enrol with the token.
         type: list
         elements: str
         default: []
   token_end:
-    short_description: End the token that this run has made
+    short_description: Revoke the token that this run has created
     version_added: 0.1.0
     author:
       - The authors of nanny-ops
     description:
-      - Does nothing where the entry point C(token) has made none.
+      - Does nothing if the entry point C(token) has not created one.
     options:
       control_plane_ca_file:
-        description: File on the controller with the certificates that sign the control plane's.
+        description: File on the controller with the CA certificates for the control plane.
         type: path
         default: ""

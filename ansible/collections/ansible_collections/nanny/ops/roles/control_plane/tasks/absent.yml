@@ -13,7 +13,7 @@
     removes: "{{ control_plane_home }}/current"
   when: control_plane_installers.files | length > 0
 
-- name: Remove what belongs to them
+- name: Remove the related files
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent
@@ -47,7 +47,7 @@
     state: absent
   when: control_plane_state == "purged"
 
-- name: Remove the folder for settings where nothing else lies in it
+- name: Remove the settings directory if it is empty
   ansible.builtin.command:
     argv: [rmdir, --ignore-fail-on-non-empty, --verbose, /etc/nanny-ops]
     removes: /etc/nanny-ops

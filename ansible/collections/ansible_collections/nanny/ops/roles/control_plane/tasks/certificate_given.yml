@@ -7,7 +7,7 @@
     group: root
     mode: "0755"
 
-- name: Take away an authority of its own, which would replace the certificate
+- name: Remove the local CA, which would replace the certificate
   ansible.builtin.file:
     path: "{{ control_plane_tls_folder }}/{{ item }}"
     state: absent
@@ -28,7 +28,7 @@
     checksum_algorithm: sha256
   register: control_plane_key
 
-# By pipelining and standard input, so that a key out of a vault is written here and nowhere else.
+# Uses pipelining and standard input, so that a key from a vault is written to no other file.
 - name: Write the key
   ansible.builtin.command:
     argv:
@@ -38,7 +38,7 @@
       - /dev/stdin
       - "{{ control_plane_tls_folder }}/key.pem"
     stdin: "{{ key }}"
-  changed_when: true # it is reached only where there is another key or none
+  changed_when: true # runs only if there is another key or none
   no_log: true
   when: control_plane_key.stat.checksum | default("") != (key ~ "\n") | hash("sha256")
   vars:
@@ -46,7 +46,7 @@
     key: "{{ lookup('ansible.builtin.file', control_plane_tls_key) }}"
   notify: Restart the control plane
 
-- name: Let only the control plane read it
+- name: Restrict the key to the control plane
   ansible.builtin.file:
     path: "{{ control_plane_tls_folder }}/key.pem"
     owner: root

@@ -1,5 +1,5 @@
 ---
-- name: Remove certificates, as a proxy has them
+- name: Remove certificates, since a proxy terminates TLS
   ansible.builtin.file:
     path: "{{ control_plane_tls_folder }}"
     state: absent

@@ -1,5 +1,5 @@
 ---
-- name: Make or renew authority and certificate
+- name: Create or renew the CA and the certificate
   ansible.builtin.command:
     argv: >-
       {{ [control_plane_program, 'certificate', 'make', '--directory', control_plane_tls_folder]

@@ -25,8 +25,8 @@
     mode: "0700"
   when: control_plane_database == "url"
 
-# A module that edits lines gets its text by pipelining; one that copies would make a file on the controller.
-- name: Write the address of the database
+# A line-editing module gets its text by pipelining; copy would create a file on the controller.
+- name: Write the database URL
   ansible.builtin.lineinfile:
     path: /etc/credstore/nanny-ops.database-url
     regexp: .
@@ -41,7 +41,7 @@
   when: control_plane_database == "url"
   notify: Restart the control plane
 
-- name: Remove the address of a database that is not used any more
+- name: Remove an unused database URL
   ansible.builtin.file:
     path: /etc/credstore/nanny-ops.database-url
     state: absent
@@ -63,4 +63,4 @@
     owner: root
     group: root
     mode: "0644"
-  notify: Read the units again
+  notify: Reload systemd units

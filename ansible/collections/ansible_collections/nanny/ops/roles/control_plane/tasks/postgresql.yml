@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [dpkg-query, --show, "--showformat=${db:Status-Abbrev}", postgresql]
   register: control_plane_postgresql
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: false # dpkg does not know it
   check_mode: false
 
@@ -39,7 +39,7 @@
         UNION SELECT 'database' FROM pg_database WHERE datname = '{{ control_plane_user }}'
     chdir: /
   register: control_plane_found
-  changed_when: false # only looks
+  changed_when: false # read-only
   check_mode: false
   when: not ansible_check_mode or control_plane_postgresql.stdout | trim == "ii"
 
@@ -47,7 +47,7 @@
   ansible.builtin.command:
     argv: [runuser, --user=postgres, --, createuser, "{{ control_plane_user }}"]
     chdir: /
-  changed_when: true # it is reached only where there is none
+  changed_when: true # runs only if there is none
   when: "'role' not in control_plane_found.stdout_lines | default([])"
 
 - name: Create the database
@@ -62,5 +62,5 @@
       - --template=template0
       - "{{ control_plane_user }}"
     chdir: /
-  changed_when: true # it is reached only where there is none
+  changed_when: true # runs only if there is none
   when: "'database' not in control_plane_found.stdout_lines | default([])"

@@ -1,5 +1,5 @@
 ---
-- name: Refuse what cannot be done
+- name: Validate the variables
   ansible.builtin.assert:
     that:
       - control_plane_version != ""

@@ -8,18 +8,18 @@
   ansible.builtin.command:
     argv: ["{{ control_plane_installer }}", --verify]
   register: control_plane_verified
-  changed_when: false # only looks
+  changed_when: false # read-only
   failed_when: false # the installer is not there before the first time
   check_mode: false
 
-- name: Remember whether it is there
+- name: Record whether it is installed
   ansible.builtin.set_fact:
     control_plane_installed: "{{ control_plane_current.stat.exists }}"
 
 - name: Install
   when: control_plane_verified.rc | default(1) != 0
   block:
-    - name: Keep a backup of what is there before another version changes it
+    - name: Make a backup before the version changes
       ansible.builtin.systemd_service:
         name: nanny-ops-backup.service
         state: started
@@ -41,12 +41,12 @@
         dest: "{{ control_plane_cache }}/{{ control_plane_version }}"
         owner: root
         group: root
-      when: not ansible_check_mode # it wants the folder to be there
+      when: not ansible_check_mode # it needs the folder
 
     - name: Run the installer
       ansible.builtin.command:
         argv: ["{{ control_plane_installer }}", --service, --anew]
-      changed_when: true # it is reached only where something differs
+      changed_when: true # runs only if something differs
 
     - name: Check for earlier wheelhouses
       ansible.builtin.find:

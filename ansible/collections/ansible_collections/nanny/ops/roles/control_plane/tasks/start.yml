@@ -1,5 +1,5 @@
 ---
-- name: Read units that were changed
+- name: Reload changed units
   ansible.builtin.meta: flush_handlers
 
 - name: Start the control plane
@@ -8,7 +8,7 @@
     enabled: true
     state: started
 
-- name: Have backups made and the certificate renewed
+- name: Enable the timers for backups and certificate renewal
   ansible.builtin.systemd_service:
     name: "{{ item.name }}"
     enabled: "{{ item.wanted }}"
@@ -24,7 +24,7 @@
 - name: Wait until it is ready
   ansible.builtin.uri:
     url: "{{ 'http' if control_plane_tls == 'none' else 'https' }}://{{ here }}:{{ control_plane_port }}/health/ready"
-    validate_certs: false # its own address on this machine; agents and people do check
+    validate_certs: false # its own address on this machine; agents and users verify it
   vars:
     here: "{{ '127.0.0.1' if control_plane_host in ['0.0.0.0', 'localhost'] else control_plane_host }}"
   register: control_plane_ready

@@ -20,18 +20,18 @@
               '--name', control_plane_token_name, '--minutes', control_plane_token_minutes | string]
              + control_plane_token_scopes | map('regex_replace', '^', '--scope=') | list }}
       register: control_plane_token_made
-      changed_when: control_plane_token_made.rc | default(1) == 0 # there is a token more
-      failed_when: false # the next task says why, which no_log would hide
+      changed_when: control_plane_token_made.rc | default(1) == 0 # a token was created
+      failed_when: false # the next task reports the error, which no_log would hide
       no_log: true
       vars:
         ansible_pipelining: true
 
-    - name: Report why the token was not made
+    - name: Report why the token was not created
       ansible.builtin.fail:
         msg: "{{ control_plane_token_made.stderr | default('') or control_plane_token_made.msg | default('') }}"
       when: control_plane_token_made.rc | default(1) != 0
 
-    - name: Remember it for this run
+    - name: Save the token for this run
       ansible.builtin.set_fact:
         control_plane_token: "{{ control_plane_token_made.stdout | from_json }}"
       no_log: true

@@ -1,5 +1,5 @@
 ---
-- name: End the token
+- name: Revoke the token
   nanny.ops.token:
     url: "{{ control_plane_url }}"
     token: "{{ control_plane_token.token }}"

@@ -3,13 +3,13 @@
   ansible.builtin.command:
     argv: ["{{ control_plane_program }}", certificate, show, --json, --directory, "{{ control_plane_tls_folder }}"]
   register: control_plane_shown
-  changed_when: false # only looks
+  changed_when: false # read-only
   check_mode: false
   when:
     - control_plane_tls != "none"
     - not ansible_check_mode or control_plane_installed
 
-- name: Remember what agents need
+- name: Set the facts that agents need
   ansible.builtin.set_fact:
     control_plane_address: "{{ control_plane_url }}"
     control_plane_pin_sha256: "{{ seen.sha256 if seen.self_signed | default(false) else '' }}"
@@ -19,7 +19,7 @@
   vars:
     seen: "{{ control_plane_shown.stdout | default('{}', true) | from_json }}"
 
-- name: Write the authority's certificate on the controller
+- name: Write the CA certificate on the controller
   ansible.builtin.copy:
     content: "{{ control_plane_ca_certificate }}"
     dest: "{{ control_plane_ca_file }}"

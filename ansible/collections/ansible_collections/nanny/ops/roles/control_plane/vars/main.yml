@@ -8,11 +8,11 @@ control_plane_tls_folder: /etc/nanny-ops/tls
 control_plane_version: >-
   {{ control_plane_wheelhouse | basename | regex_replace('^nanny-ops-(.+)[.]tar$', '\1')
      if control_plane_wheelhouse | basename is match('nanny-ops-.+[.]tar$') else '' }}
-# Ansible looks for files beside roles and playbooks; a person names one from where they stand.
+# Ansible searches beside roles and playbooks, but users give paths relative to their working directory.
 control_plane_from_here: "{{ ['.' | realpath, control_plane_wheelhouse] | path_join }}"
 control_plane_file: "{{ control_plane_from_here if control_plane_from_here is file else control_plane_wheelhouse }}"
 control_plane_installer: "{{ control_plane_cache }}/{{ control_plane_version }}/install.sh"
-# By the socket PostgreSQL knows the user of the process, so that there is no password.
+# Peer authentication on the socket needs no password.
 control_plane_local_url: "postgresql://{{ control_plane_user }}@/{{ control_plane_user }}?host=/run/postgresql"
 control_plane_connection:
   host: "{{ control_plane_host }}"

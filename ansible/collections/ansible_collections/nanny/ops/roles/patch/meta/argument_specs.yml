@@ -8,30 +8,30 @@ argument_specs:
     description:
       - Runs the patch scripts of nanny-ops over SSH, or in containers over C(community.proxmox.proxmox_pct_remote), by
         the module M(nanny.ops.patch). No control plane takes part, and targets need no Python.
-      - Sets the fact C(patch_operation) to what came of it, in the shape of an order of the control plane, also where
-        it fails. C(patch_operation | nanny.ops.package_changes) reports the packages.
+      - Sets the fact C(patch_operation) to the result, in the format of an order of the control plane, also on failure.
+        C(patch_operation | nanny.ops.package_changes) reports the packages.
     options:
       patch_mode:
-        description: Whether to apply, or only to report what would be done. Check mode does the latter.
+        description: Whether to apply updates, or only report what would change. Check mode only reports.
         type: str
         choices: [apply, dry-run]
         default: apply
       patch_security_only:
-        description: Only what the distribution itself calls a security update.
+        description: Install only updates that the distribution marks as security updates.
         type: bool
         default: false
       patch_only:
-        description: Of what can be upgraded, these packages only.
+        description: Upgrade only these packages.
         type: list
         elements: str
         default: []
       patch_exclude:
-        description: Packages that stay as they are.
+        description: Packages to leave unchanged.
         type: list
         elements: str
         default: []
       patch_holds:
-        description: Packages that are held back, each with a reason, which the report reports.
+        description: Packages to hold back, each with a reason for the report.
         type: list
         elements: dict
         default: []
@@ -45,20 +45,21 @@ argument_specs:
             type: str
             default: ""
       patch_dist_upgrade:
-        description: Also what needs other packages to be removed.
+        description: Also install upgrades that remove other packages.
         type: bool
         default: false
       patch_autoremove:
-        description: Also remove what nothing needs any more.
+        description: Also remove packages that are no longer needed.
         type: bool
         default: false
       patch_conffiles:
-        description: Whether an administrator's own files are kept, or packages that would ask are left alone.
+        description: Whether to keep modified configuration files, or to hold back packages that would prompt about
+          them.
         type: str
         choices: [keep, hold-back]
         default: keep
       patch_repair:
-        description: Repair a transaction that was cut short before.
+        description: Repair an interrupted transaction.
         type: bool
         default: false
       patch_lock_timeout_seconds:
@@ -66,37 +67,37 @@ argument_specs:
         type: int
         default: 300
       patch_timeout_seconds:
-        description: Seconds the script may run. Then it is ended with all its children.
+        description: Time limit of the script in seconds. After that it is killed with all its children.
         type: int
         default: 3600
       patch_script:
-        description: A script of your own on the controller, in place of the one that fits the target.
+        description: A custom script on the controller, instead of the bundled one for the target.
         type: path
       patch_script_args:
-        description: Further arguments of the script.
+        description: Additional arguments of the script.
         type: str
         default: ""
       patch_accept:
-        description: Outcomes that do not fail a host beside V(ok) and V(nothing_to_do), such as V(partial).
+        description: Outcomes besides V(ok) and V(nothing_to_do) that do not fail a host, such as V(partial).
         type: list
         elements: str
         default: []
       patch_output:
-        description: Whether the result reports what the script printed.
+        description: Whether to return the script's output.
         type: bool
         default: false
       patch_reboot:
-        description: Whether a target is restarted where the script reports that it needs it.
+        description: Whether to reboot a target if the script reports that it needs a reboot.
         type: str
         choices: [never, if-required]
         default: never
       patch_reboot_timeout_seconds:
-        description: Seconds within which a target must have begun anew and answer.
+        description: Seconds within which a target must reboot and respond.
         type: int
         default: 600
       patch_report_directory:
         description:
-          - Folder on the controller into which a file for each host is written, named after it, with what came of it as
-            JSON. Nothing is written unless given, nor in check mode.
+          - Directory on the controller for one JSON file per host with its result, named after the host. Nothing is
+            written if unset, or in check mode.
         type: path
         default: ""

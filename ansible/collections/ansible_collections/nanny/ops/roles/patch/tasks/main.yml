@@ -21,7 +21,7 @@
         reboot: "{{ patch_reboot }}"
         reboot_timeout_seconds: "{{ patch_reboot_timeout_seconds }}"
       register: patch_result
-      # A target that stands still answers nothing; then this ends the wait, and its own limit the script.
+      # A frozen target does not respond; this timeout ends the wait, and the script has its own limit.
       timeout: "{{ patch_timeout_seconds | int + patch_reboot_timeout_seconds | int + 300 }}"
   always:
     - name: Save the result

@@ -1,6 +1,6 @@
 ---
-- name: Have the agent forget the secret
+- name: Restart the agent without the secret
   ansible.builtin.command:
     argv: [systemctl, try-restart, nanny-agent.service]
-  changed_when: false # nothing is started that was not
-  failed_when: false # where it was removed, nothing remembers
+  changed_when: false # a stopped agent is not started
+  failed_when: false # the agent may have been removed

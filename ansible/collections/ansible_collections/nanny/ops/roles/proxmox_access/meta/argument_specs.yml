@@ -1,62 +1,62 @@
 ---
 argument_specs:
   main:
-    short_description: Give agents access to Proxmox VE, and no more than they need
+    short_description: Give agents least-privilege access to Proxmox VE
     version_added: 0.1.0
     author:
       - The authors of nanny-ops
     description:
-      - For each node of a cluster makes two tokens of its own, one with which its agent looks and, where jobs may do
-        something, one for its jobs. Each belongs to a user with a role of just the needed privileges, and has its
-        privileges separated.
-      - Hands the secrets to the role P(nanny.ops.agent#role), which has to follow in the same run. They pass through
-        the memory of the controller only.
-      - Where a node has no secret of its token, the token is replaced by a new one.
-      - The API is asked from the controller, whose Python needs C(proxmoxer) and C(requests).
-      - Tested with the interfaces of Proxmox VE 8.4 and 9.2.
+      - Creates up to two tokens for each node of a cluster, a read-only one for its agent and, if jobs have
+        permissions, one for its jobs. Each has privilege separation and belongs to a user whose role has exactly the
+        required privileges.
+      - Passes the secrets to the role P(nanny.ops.agent#role), which must follow in the same run. On the controller
+        they stay in memory.
+      - If a node lacks the secret of its token, the token is replaced.
+      - The controller calls the API, so its Python needs C(proxmoxer) and C(requests).
+      - Tested with the APIs of Proxmox VE 8.4 and 9.2.
     options:
       proxmox_access_state:
         description:
-          - V(absent) removes the tokens of these nodes, with the last ones users and roles, and the secrets from the
-            nodes.
+          - V(absent) removes the tokens of these nodes and their secrets on the nodes; with the last tokens also the
+            users and roles.
         type: str
         choices: [present, absent]
         default: present
       proxmox_access_look:
         description:
-          - What the agent may read beyond what C(Sys.Audit), C(VM.Audit), C(Datastore.Audit) and C(Pool.Audit) show.
-          - V(updates) are pending updates of nodes, by C(Sys.Modify) on C(/nodes), which allows changes, too.
-          - V(backup_age) is the newest backup of each guest, by C(VM.Backup) and C(Datastore.AllocateSpace).
-          - V(guest_agents) is what guest agents in virtual machines say, by C(VM.GuestAgent.Audit), or on Proxmox VE 8
-            by C(VM.Monitor), which allows more.
+          - What the agent may read in addition to C(Sys.Audit), C(VM.Audit), C(Datastore.Audit) and C(Pool.Audit).
+          - V(updates) reads pending updates of nodes, with C(Sys.Modify) on C(/nodes), which also allows changes.
+          - V(backup_age) reads the newest backup of each guest, with C(VM.Backup) and C(Datastore.AllocateSpace).
+          - V(guest_agents) queries guest agents in virtual machines, with C(VM.GuestAgent.Audit), or on Proxmox VE 8
+            with C(VM.Monitor), which allows more.
         type: list
         elements: str
         choices: [backup_age, guest_agents, updates]
         default: []
       proxmox_access_jobs:
         description:
-          - What jobs may do. Without anything there is no token for them.
-          - V(snapshots) are made, removed and gone back to, by C(VM.Snapshot).
-          - V(backups) are made, by C(VM.Backup) and C(Datastore.AllocateSpace).
-          - V(power) starts, stops and reboots guests, also after going back, by C(VM.PowerMgmt).
-          - V(machines) are virtual machines that are patched, by C(VM.GuestAgent.Unrestricted), or on Proxmox VE 8 by
+          - The permissions of jobs. If empty, no token is created for them.
+          - V(snapshots) creates, removes and rolls back to snapshots, with C(VM.Snapshot).
+          - V(backups) creates backups, with C(VM.Backup) and C(Datastore.AllocateSpace).
+          - V(power) starts, stops and reboots guests, also after a rollback, with C(VM.PowerMgmt).
+          - V(machines) patches virtual machines, with C(VM.GuestAgent.Unrestricted), or on Proxmox VE 8 with
             C(VM.Monitor).
         type: list
         elements: str
         choices: [backups, machines, power, snapshots]
         default: []
       proxmox_access_guests:
-        description: On which paths jobs may do this, such as V(/vms/101) or V(/pool/web), instead of on all guests.
+        description: Limit jobs to these paths, such as V(/vms/101) or V(/pool/web), instead of all guests.
         type: list
         elements: str
         default: [/vms]
       proxmox_access_storages:
-        description: On which paths of storages, such as V(/storage/backups), instead of on all.
+        description: Limit jobs to these storage paths, such as V(/storage/backups), instead of all storages.
         type: list
         elements: str
         default: [/storage]
       proxmox_access_look_user:
-        description: The user with which agents look. It should be used for nothing else.
+        description: The read-only user of agents. It should be used for nothing else.
         type: str
         default: nanny-look@pve
       proxmox_access_job_user:
@@ -68,39 +68,39 @@ argument_specs:
         type: str
         default: C(node-) and the name in the inventory
       proxmox_access_token_days:
-        description: How many days a new token is good; 0 is for ever.
+        description: Lifetime of a new token in days; 0 means no expiry.
         type: int
         default: 0
       proxmox_access_renew_days:
-        description: A token that has fewer days left is replaced, where O(proxmox_access_token_days) is set.
+        description: If O(proxmox_access_token_days) is set, a token with fewer days left is replaced.
         type: int
         default: 30
       proxmox_access_rotate:
-        description: Replace the tokens now. The old secrets end at once.
+        description: Replace the tokens now. The old secrets are invalid immediately.
         type: bool
         default: false
       proxmox_access_api_url:
-        description: Address of the API as the controller reaches it; of each node its own one unless given.
+        description: URL of the API as seen from the controller. Defaults to each node's own API.
         type: str
       proxmox_access_api_user:
-        description: Who changes users there; E(PROXMOX_USER), or else C(root@pam).
+        description: The administrator who manages users. Defaults to E(PROXMOX_USER), or else C(root@pam).
         type: str
       proxmox_access_api_password:
-        description: Its password; E(PROXMOX_PASSWORD) unless given.
+        description: The administrator's password. Defaults to E(PROXMOX_PASSWORD).
         type: str
       proxmox_access_api_token_id:
-        description: Name of a token of that user, instead of a password; E(PROXMOX_TOKEN_ID) unless given.
+        description: Name of a token of that user, instead of a password. Defaults to E(PROXMOX_TOKEN_ID).
         type: str
       proxmox_access_api_token_secret:
-        description: The secret of that token; E(PROXMOX_TOKEN_SECRET) unless given.
+        description: The secret of that token. Defaults to E(PROXMOX_TOKEN_SECRET).
         type: str
       proxmox_access_ca_certificate:
         description:
-          - Certificates in PEM that sign those of nodes, or are those of nodes.
-          - Read from C(/etc/pve/pve-root-ca.pem) and C(/etc/pve/nodes) of the node unless given.
+          - CA certificates or node certificates in PEM.
+          - By default read from C(/etc/pve/pve-root-ca.pem) and C(/etc/pve/nodes) on the node.
         type: str
         default: ""
       proxmox_access_validate_certs:
-        description: Whether the certificate of the API must be valid.
+        description: Whether to verify the API's certificate.
         type: bool
         default: true

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: The authors of nanny-ops
-  description: Give agents access to Proxmox VE, and no more than they need
+  description: Give agents least-privilege access to Proxmox VE
   license: GPL-3.0-or-later
   min_ansible_version: "2.19"
   platforms:

@@ -3,12 +3,12 @@
   ansible.builtin.command:
     argv: [sed, --quiet, "s/=.*//p", "{{ proxmox_access_kind.file }}"]
   register: proxmox_access_known
-  changed_when: false # only looks; the secret is not read
+  changed_when: false # read-only; the secret is not read
   failed_when: proxmox_access_known.rc | default(-1) not in [0, 2] # without the file there is none
   check_mode: false
 
-# One node at a time, for they change the same roles and users.
-- name: Have roles, user, token and grants as they should be
+# One node at a time, since they change the same roles and users.
+- name: Configure roles, user, token and grants
   nanny.ops.proxmox_access:
     state: "{{ 'present' if proxmox_access_kind.wanted else 'absent' }}"
     api_url: "{{ proxmox_access_api_url }}"
@@ -33,7 +33,7 @@
   throttle: 1
   register: proxmox_access_made
   no_log: true
-  failed_when: false # the next task says why, which no_log would hide
+  failed_when: false # the next task reports the error, which no_log would hide
   vars:
     ansible_pipelining: true
     proxmox_access_read: "{{ proxmox_access_authority.stdout | default('') }}"
@@ -54,4 +54,4 @@
     path: "{{ proxmox_access_kind.file }}"
     state: absent
   when: not proxmox_access_kind.wanted
-  notify: Have the agent forget the secret
+  notify: Restart the agent without the secret

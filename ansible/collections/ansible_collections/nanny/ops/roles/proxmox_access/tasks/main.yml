@@ -1,6 +1,6 @@
 ---
-# Of a node's file the first certificate alone: behind it may stand an authority that signs for everybody.
-- name: Read the certificates of the cluster's authority and nodes
+# Only the first certificate of a node's file: a public CA may follow it.
+- name: Read the certificates of the cluster's CA and nodes
   ansible.builtin.command:
     argv:
       - sh
@@ -11,7 +11,7 @@
             [ ! -f "$file" ] || sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/{p;/-END CERTIFICATE-/q;}' "$file"
         done
   register: proxmox_access_authority
-  changed_when: false # only looks
+  changed_when: false # read-only
   check_mode: false
   when: proxmox_access_ca_certificate == "" and proxmox_access_validate_certs | bool
 
@@ -20,7 +20,7 @@
   vars:
     proxmox_access_kind: "{{ proxmox_access_kinds.look }}"
 
-- name: Hand the secret to the role that writes it
+- name: Pass the secret to the agent role
   ansible.builtin.set_fact:
     proxmox_access_look_token: "{{ proxmox_access_made.token_id }}={{ proxmox_access_made.secret }}"
   no_log: true
@@ -31,7 +31,7 @@
   vars:
     proxmox_access_kind: "{{ proxmox_access_kinds.job }}"
 
-- name: Hand the secret for jobs to the role that writes it
+- name: Pass the secret for jobs to the agent role
   ansible.builtin.set_fact:
     proxmox_access_job_token: "{{ proxmox_access_made.token_id }}={{ proxmox_access_made.secret }}"
   no_log: true

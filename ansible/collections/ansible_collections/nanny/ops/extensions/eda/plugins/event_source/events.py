@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Events of the control plane for ansible-rulebook; what was missed comes first, and nothing comes twice."""
+"""Events of the control plane for ansible-rulebook; missed events come first, and none is repeated."""
 
 from __future__ import annotations
 
@@ -23,43 +23,43 @@ import aiohttp
 
 DOCUMENTATION = r"""
 ---
-short_description: What happens in the fleet, and what becomes of orders
+short_description: Events about the fleet and its orders
 description:
   - Follows the events of a control plane of nanny-ops, such as V(patch.ended), V(restart.needed) or V(node.offline).
-  - Goes on behind the last event that was handed over, whose number is kept in a file, so that a source which was away
-    misses nothing and repeats nothing. The first time it begins with what happens from then on.
-  - With O(feedback) the number is kept when ansible-rulebook has written the event to its own store, and each event
-    has the same C(meta.uuid) whenever it is sent, by which ansible-rulebook knows it again. Without it, what was handed
-    over and not yet acted upon is lost when ansible-rulebook is killed.
-  - What is not kept any more by the control plane comes as one event of kind V(gap).
-  - Where a template would begin in a text, such as in the name of a guest, a blank stands between the two signs, since
-    Ansible evaluates what ansible-rulebook hands to a playbook.
+  - Resumes after the last delivered event, whose number is stored in a file, so that a restarted source misses and
+    repeats nothing. The first run starts with new events.
+  - With O(feedback) the number is stored after ansible-rulebook has persisted the event. An event always has the same
+    C(meta.uuid), by which ansible-rulebook detects duplicates. Without it, delivered events that are not yet handled
+    are lost if ansible-rulebook is killed.
+  - Events that the control plane no longer keeps are replaced by one event of kind V(gap).
+  - A space is inserted into template delimiters in texts, such as the name of a guest, since Ansible evaluates what
+    ansible-rulebook passes to a playbook.
 options:
   url:
-    description: Address of the control plane. Only on the machine itself may it begin with C(http).
+    description: URL of the control plane. Plain C(http) is allowed only on loopback.
     type: str
     required: true
   token:
     description:
-      - A token of automation with the scope V(read).
-      - Read from E(NANNY_OPS_TOKEN) where it is not given.
+      - An API token with the scope V(read).
+      - Defaults to E(NANNY_OPS_TOKEN).
     type: str
   ca_file:
-    description: File with the certificates of the authorities that are trusted, in PEM.
+    description: File with the trusted CA certificates, in PEM.
     type: str
   kinds:
-    description: Kinds of events that are handed over, such as V(patch.ended), or V(guest) for all of guests.
+    description: Kinds of events to deliver, such as V(patch.ended), or V(guest) for all events about guests.
     type: list
     elements: str
     default: []
   state_file:
     description:
-      - File with the number of the last event. Each source of each rulebook needs one of its own.
-      - Without it nothing is kept, and what happens while the source is away is missed.
+      - File with the number of the last event. Each source of each rulebook needs its own.
+      - Without it, events that occur while the source is not running are missed.
     type: str
   feedback:
     description:
-      - Whether to wait with each event until ansible-rulebook has stored it.
+      - Whether to wait after each event until ansible-rulebook has stored it.
       - Needs ansible-rulebook 1.3 or newer with its option C(--persistence-id) and the variable C(drools_db_file_path)
         or those of a PostgreSQL server.
     type: bool
@@ -67,8 +67,8 @@ options:
   limit_to_host:
     description:
       - Whether plays are limited to the host that an event is about, by its C(meta.hosts).
-      - Switch it off for plays on other hosts, such as the controller.
-      - An event about something called C(all), C(localhost) or like a pattern of hosts limits plays to no host.
+      - Disable it for plays on other hosts, such as the controller.
+      - If the name in an event is C(all) or C(localhost), or looks like a host pattern, plays are limited to no host.
     type: bool
     default: true
 """
@@ -85,25 +85,25 @@ EXAMPLES = r"""
 log = logging.getLogger(__name__)
 EVENTS = "/api/proxmox/events"
 STREAM = EVENTS + "/stream"
-#: Seconds to connect, and of silence after which a stream is given up: it has a heartbeat every 15.
+#: Connect timeout and read timeout in seconds; a stream has a heartbeat every 15 s.
 CONNECT, READ_TIMEOUT = 10, 45
-#: Seconds of the first pause after a broken stream, doubled up to the longest.
+#: First and maximum delay in seconds after a broken stream; it doubles each time.
 FIRST_PAUSE, MAX_PAUSE = 1.0, 60.0
-#: Seconds that the control plane may ask to wait.
+#: Maximum Retry-After in seconds.
 MAX_RETRY_AFTER = 300.0
-#: Seconds in which ansible-rulebook must have taken an event; it may hold a source up while actions are busy.
+#: Seconds for ansible-rulebook to accept an event; it may block a source while actions run.
 ACCEPT_TIMEOUT = 3600
-#: Seconds after which what the engine has stored is on its disk, too: H2 takes half of one by default.
+#: Seconds until the engine's stored events are on disk; H2 takes 0.5 s by default.
 FLUSH_DELAY = 1.0
-#: Bytes of one event at the most.
+#: Maximum size of an event in bytes.
 CAP = 4 * 1024 * 1024
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
-#: Where a template begins, or a line that names other signs for one.
+#: The start of a template, or of a header that sets other delimiters.
 TEMPLATE = re.compile(r"\{(?=[{%#])|\A#(?=jinja2:)")
-#: The name of one host, names that mean more to Ansible, and what a play is limited to for anything else: a guest may
-#: be called as its owner likes.
+#: A single host's name, names that are special to Ansible, and the limit of a play for any other name: a guest's
+#: owner chooses its name.
 HOST, RESERVED, NOBODY = re.compile(r"\w[\w.-]*", re.ASCII), ("all", "ungrouped", *LOOPBACK), "nobody.invalid"
-#: Answers after which it makes no sense to ask again.
+#: Statuses that are not retried.
 FINAL = (400, 401, 403, 404, 422)
 
 
@@ -116,18 +116,18 @@ class NotAccepted(Exception):
 
 
 class EventSink:
-    """How an event reaches the rules: into the queue and, where feedback is asked for, on until it is stored."""
+    """Passes events to the rules' queue and, with feedback, waits until each is stored."""
 
     def __init__(self, queue: asyncio.Queue[Any], args: dict[str, Any], timeout: float = ACCEPT_TIMEOUT) -> None:
-        """Take the queue of the rules and, from the arguments, that in which the engine gives back what it stored."""
+        """Store the rules' queue and the engine's feedback queue from the arguments."""
         self._queue, self._timeout = queue, timeout
         self._feedback: asyncio.Queue[Any] | None = args.get("eda_feedback_queue")
         self._limited = bool(args.get("limit_to_host", True))
-        #: Seconds to wait before the number of what was sent is kept.
+        #: Seconds to wait before saving the number of a sent event.
         self.save_delay = FLUSH_DELAY if self._feedback is not None else 0.0
 
     async def send(self, event: dict[str, Any]) -> None:
-        """Hand an event over. Raises NotAccepted where the engine does not store it in time."""
+        """Send an event. Raises NotAccepted if the engine does not store it in time."""
         if not self._limited:
             event["meta"].pop("hosts")
         await self._queue.put(event)
@@ -136,25 +136,25 @@ class EventSink:
         try:
             await asyncio.wait_for(self._feedback.get(), self._timeout)
         except asyncio.TimeoutError:
-            raise NotAccepted("event %s was not taken in %d s" % (event["meta"]["uuid"], self._timeout)) from None
+            raise NotAccepted("event %s was not accepted in %d s" % (event["meta"]["uuid"], self._timeout)) from None
 
 
 class Position:
-    """The number of the last event that was handed over."""
+    """The number of the last delivered event."""
 
     def __init__(self, path: str | None) -> None:
-        """Read the file if there is one. Raises ValueError for one that holds no number."""
+        """Read the file if it exists. Raises ValueError if it holds no number."""
         self.path = Path(path) if path else None
         self.seq = ""
-        #: Whether nothing was handed over yet, so that nothing can be lost either.
+        #: Whether no event was delivered yet, so that none can be missed.
         self.fresh = True
         if self.path is not None and self.path.exists():
             self.seq, self.fresh = self.path.read_text(encoding="ascii").strip(), False
             if not self.seq.isdigit():
-                raise ValueError("%s holds no number of an event; remove it to begin anew" % self.path)
+                raise ValueError("%s holds no event number; remove it to start over" % self.path)
 
     def save(self, seq: str, late: float = 0) -> None:
-        """Note that everything up to this event was handed over, in the file ``late`` seconds later."""
+        """Record that all events up to this one were delivered; the file is written ``late`` seconds later."""
         self.seq = seq
         if late:
             asyncio.get_running_loop().call_later(late, self._write, seq)
@@ -175,14 +175,14 @@ class Position:
 
 
 class EventParser:
-    """Puts the lines of a stream of server-sent events together to events."""
+    """Assembles server-sent events from the lines of a stream."""
 
     def __init__(self) -> None:
-        """Begin with nothing."""
+        """Start with an empty event."""
         self._name, self._id, self._data = "", "", []  # type: str, str, list[str]
 
     def feed(self, line: str) -> tuple[str, str, str] | None:
-        """Take one line; return name, id and data of an event that is whole with it."""
+        """Process one line; return name, ID and data if it completes an event."""
         if line:
             field, _colon, value = line.partition(":")
             value = value[1:] if value.startswith(" ") else value
@@ -199,7 +199,7 @@ class EventParser:
 
 
 async def main(queue: asyncio.Queue[Any], args: dict[str, Any]) -> None:
-    """Follow the events until the rulebook ends. Raises ValueError for wrong arguments, Refused where that is final."""
+    """Follow the events until the rulebook ends. Raises ValueError for invalid arguments, Refused on a final error."""
     url = _check_url(str(args.get("url") or ""))
     token = str(args.get("token") or os.environ.get("NANNY_OPS_TOKEN") or "")
     if not token:
@@ -220,12 +220,12 @@ async def main(queue: asyncio.Queue[Any], args: dict[str, Any]) -> None:
                 log.warning("nanny.ops.events: the stream broke: %s", broken or type(broken).__name__)
                 requested_delay = retry_after(getattr(broken, "headers", None) or {})
             pause = FIRST_PAUSE if position.seq != before else min(MAX_PAUSE, pause * 2)
-            spread = pause * (0.5 + random.random() / 2)  # noqa: S311  it only spreads sources out
+            spread = pause * (0.5 + random.random() / 2)  # noqa: S311  only jitter
             await asyncio.sleep(max(spread, min(MAX_RETRY_AFTER, requested_delay)))
 
 
 def retry_after(headers: Mapping[str, str]) -> float:
-    """Return the seconds that Retry-After asks to wait: a number, or a date that counts from the answer's own."""
+    """Return the seconds of Retry-After: a number, or a date relative to the response's Date."""
     after = headers.get("Retry-After", "")
     try:
         if after.isdigit():
@@ -236,7 +236,7 @@ def retry_after(headers: Mapping[str, str]) -> float:
 
 
 def make_context(ca_file: str | None) -> ssl.SSLContext:
-    """Return whom to believe; Python 3.13 by itself refuses private CAs without keyUsage."""
+    """Return a TLS context; by default Python 3.13 refuses private CAs without keyUsage."""
     content = Path(ca_file).read_bytes() if ca_file else b""
     marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     text = content.decode("utf-16" if marked else "utf-8-sig", "ignore")
@@ -251,7 +251,7 @@ def make_context(ca_file: str | None) -> ssl.SSLContext:
 async def init_position(
     session: aiohttp.ClientSession, url: str, context: ssl.SSLContext | bool, position: Position
 ) -> None:
-    """Note the newest event where no position is known, so that a source killed before its first event misses none."""
+    """Without a position, store the newest event's, so that a source killed before its first event misses none."""
     if position.seq:
         return
     async with session.get(url + EVENTS, params={"limit": "1"}, ssl=context, allow_redirects=False) as answer:
@@ -300,7 +300,7 @@ async def deliver(url: str, event: tuple[str, str, str], position: Position, sin
 
 
 def matches(kind: str, kinds: list[str]) -> bool:
-    """Return whether a kind is wanted; ``guest`` means all that begin with it and a dot."""
+    """Return whether a kind is selected; ``guest`` matches all kinds that begin with ``guest.``."""
     return not kinds or any(kind == prefix or kind.startswith(prefix + ".") for prefix in kinds)
 
 
@@ -315,12 +315,12 @@ def as_event(url: str, record: dict[str, Any], seq: str) -> dict[str, Any]:
 
 
 def safe_host(name: str) -> str:
-    """Return a name as that of one host; one that Ansible reads as many, or as the controller, is nobody's."""
+    """Return a name that matches one host; patterns and names of the controller match no host."""
     return name if HOST.fullmatch(name) and name not in RESERVED else NOBODY
 
 
 def escape_templates(value: Any) -> Any:
-    """Return a value without the opening marks of templates."""
+    """Return a value with template delimiters broken up."""
     if isinstance(value, dict):
         return {escape_templates(key): escape_templates(item) for key, item in value.items()}
     if isinstance(value, list):
@@ -333,5 +333,5 @@ def _check_url(url: str) -> str:
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username:
         raise ValueError("nanny.ops.events: url must be an address such as https://ops.example.com:8443")
     if parts.scheme == "http" and parts.hostname not in LOOPBACK:
-        raise ValueError("nanny.ops.events: a token must not travel unencrypted; use https")
+        raise ValueError("nanny.ops.events: a token must not be sent unencrypted; use https")
     return url.rstrip("/")

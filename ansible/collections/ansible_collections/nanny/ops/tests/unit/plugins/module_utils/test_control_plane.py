@@ -116,12 +116,12 @@ def test_it_tells_what_the_control_plane_said_and_what_to_do(body, said, code):
     with pytest.raises(ControlPlaneError) as wrong:
         plane(Net(refusal(404, json.dumps(body).encode()))).ask("agent", agent_id="a")
     assert said in str(wrong.value)
-    assert "Look whether the name is right" in str(wrong.value)
+    assert "Check the name" in str(wrong.value)
     assert wrong.value.code == code
 
 
 def test_an_answer_of_something_else_is_said():
-    with pytest.raises(ControlPlaneError, match="not JSON"):
+    with pytest.raises(ControlPlaneError, match="did not respond with JSON"):
         plane(Net(b"<html>")).ask("agents")
 
 

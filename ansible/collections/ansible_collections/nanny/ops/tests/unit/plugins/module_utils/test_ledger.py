@@ -70,16 +70,16 @@ def test_what_was_done_long_ago_is_forgotten(ledger, me):
 
 @pytest.mark.parametrize("key", ["", "a/b", "..", "x" * 129, ".hidden"])
 def test_a_key_is_the_name_of_a_file(key):
-    with pytest.raises(LedgerError, match="cannot be a key"):
+    with pytest.raises(LedgerError, match="is not a valid key"):
         Ledger("/nowhere", key)
 
 
 def test_nobody_ends_what_nobody_began(ledger, tmp_path):
-    with pytest.raises(LedgerError, match="nobody has begun"):
+    with pytest.raises(LedgerError, match="was never started"):
         ledger.finish()
     os.makedirs(str(tmp_path / "deep" / "done"))
-    with pytest.raises(LedgerError, match="nobody has begun"):
+    with pytest.raises(LedgerError, match="was never started"):
         ledger.finish()
     (tmp_path / "deep" / "done" / "event-1.json").write_text("{")
-    with pytest.raises(LedgerError, match="no file of this ledger"):
+    with pytest.raises(LedgerError, match="not a valid ledger file"):
         ledger.is_done()
