@@ -59,7 +59,7 @@ UNREADABLE = (
     f"There is no API token. Write it into {CREDENTIAL_STORE}/nanny-agent.pve-token, or name its file by "
     "NANNY_AGENT_PVE_TOKEN_FILE, and restart the agent."
 )
-NO_NODE = "This machine is no node of Proxmox VE, and no other is named by NANNY_AGENT_PVE_URL with a token."
+NO_NODE = "This machine is not a Proxmox VE node, and NANNY_AGENT_PVE_URL with a token names no other."
 #: Jitter for waits across a fleet; not used for secrets.
 _random = random.Random()  # noqa: S311
 
@@ -75,7 +75,7 @@ class Dependencies:
     transport: Any = None
     schedule: Callable[[list[Tick]], Ticking] = Scheduler
     open_spool: Callable[..., Spool] = Spool
-    #: Sends a state of :mod:`nanny_ops.machine.readiness` to systemd, which expects one every so many seconds.
+    #: Sends a state of :mod:`nanny_ops.machine.readiness` to systemd, and the watchdog's interval in seconds.
     notify: Callable[[str], object] = lambda _word: False
     watchdog: float = 0.0
     heartbeats: Heartbeats = field(default_factory=Heartbeats)
@@ -86,7 +86,7 @@ def make_client(settings: Settings, dependencies: Dependencies) -> ApiClient:
     """Return an unauthenticated client for the control plane. Raises SettingsError."""
     try:
         context = make_tls_context(settings.ca_file, settings.pin_sha256) if settings.url.startswith("https:") else None
-    except OSError as error:  # an SSLError is one, too
+    except OSError as error:  # includes SSLError
         named = f"NANNY_AGENT_CA_FILE (ca_file): {settings.ca_file} cannot be used: {error.strerror or error}"
         raise SettingsError(f"{named}; copy the control plane's /etc/nanny-ops/tls/ca.pem there.") from error
     return ApiClient(

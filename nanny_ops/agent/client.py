@@ -310,7 +310,7 @@ async def _body(response: httpx.Response) -> bytes:
     async for piece in response.aiter_bytes():
         size += len(piece)
         if size > MAX_RESPONSE_BYTES:
-            raise TooLarge(f"The control plane's answer is larger than {MAX_RESPONSE_BYTES} bytes.")
+            raise TooLarge(f"The control plane's response is larger than {MAX_RESPONSE_BYTES} bytes.")
         pieces.append(piece)
     return b"".join(pieces)
 

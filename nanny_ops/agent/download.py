@@ -96,7 +96,7 @@ class Download:
             file.write(piece)
             if self._now() - since >= WINDOW:
                 if have - mark < MIN_BYTES:
-                    raise Unreachable(f"Only {have - mark} bytes came in {WINDOW.seconds} s.")
+                    raise Unreachable(f"Only {have - mark} bytes were received in {WINDOW.seconds} s.")
                 since, mark = self._now(), have
 
 
@@ -119,5 +119,5 @@ def _check(target: Path, sha256: str) -> None:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     if digest != sha256:
         target.unlink()
-        sentence = f"The archive's SHA-256 is {digest}, and {sha256[:64]} was ordered; it was not unpacked."
+        sentence = f"The archive's SHA-256 is {digest}, but {sha256[:64]} was ordered; it was not unpacked."
         raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)

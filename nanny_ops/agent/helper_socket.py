@@ -87,7 +87,7 @@ class HelperSocket:
             await writer.drain()
             size = HEAD.unpack(await reader.readexactly(HEAD.size))[0]
             if size > ANSWER_CAP:
-                raise MachineError(f"The helper's answer has {size} bytes, which is too many.")
+                raise MachineError(f"The helper's response is too large: {size} bytes.")
             return read_reply(await reader.readexactly(size))
         finally:
             writer.close()

@@ -120,7 +120,7 @@ class JobOperation(ABC, Generic[R]):
             if state.phase in _FINAL_PHASES:
                 return _finding(state)
             if state.phase is JobPhase.READY and attempt > START_POLLS:
-                raise MachineError("The job was prepared and did not begin.")
+                raise MachineError("The job was prepared but did not start.")
             if not cancelling and session.cancelled.is_set():
                 cancelling = True
                 log.info("event=cancel operation=%s", order.id)

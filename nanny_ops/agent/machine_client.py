@@ -166,7 +166,7 @@ class SplitClient:
         except OSError as error:
             advice = "give its jobs to the agent's user, or end them with an agent that is root"
             raise MachineError(
-                f"A job that was begun without the helper cannot be read ({error}); {advice}."
+                f"A job that was started without the helper cannot be read ({error}); {advice}."
             ) from error
         return begun
 

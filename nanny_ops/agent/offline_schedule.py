@@ -29,7 +29,7 @@ from nanny_ops.protocol.realtime import PATCH_OPERATIONS
 
 log = logging.getLogger(__name__)
 NAME = "schedule.json"
-#: Seconds between two ticks, at most.
+#: Maximum seconds between two ticks.
 MAX_INTERVAL = 15
 _FAILURES = (NannyError, Refused, OSError, ValueError, msgspec.MsgspecError)
 

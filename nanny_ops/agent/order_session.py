@@ -188,7 +188,7 @@ class OrderSession:
                 raise
             raise Withdrawn(error.message) from error
         if not answer.proceed:
-            raise Withdrawn(f"The control plane says {answer.status}.")
+            raise Withdrawn(f"The control plane reports the status {answer.status}.")
         return answer
 
     def _check(self) -> None:

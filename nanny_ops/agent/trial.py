@@ -13,7 +13,7 @@ from nanny_ops.machine.update_verbs import ConfirmUpdate, LookUpdate, UpdatePhas
 log = logging.getLogger(__name__)
 #: Seconds that a version on trial has to reach the control plane before it starts again.
 TIMEOUT = 600.0
-#: Seconds between two tries to report that it works.
+#: Seconds between attempts to confirm the version.
 RETRY_INTERVAL, TRIES = 15.0, 40
 
 

@@ -1,4 +1,4 @@
-"""The client's calls about agents."""
+"""Client methods for agents."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from nanny_ops.client.call import PAGE, Calls, segment
 
 
 class AgentCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with agents."""
+    """Methods of :class:`nanny_ops.client.Client` for agents."""
 
     def agents(self, limit: int = PAGE) -> list[dict[str, Any]]:
         """List agents by name."""

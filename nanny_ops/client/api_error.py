@@ -54,5 +54,5 @@ def _about(body: Any) -> dict[str, str]:
 
 
 def wait_of(error: NannyError) -> float:
-    """Return the seconds that the control plane asked to wait, 0 where it asked for none."""
+    """Return the seconds of a response's Retry-After, 0 if it has none."""
     return float(error.details.get("retry_after", 0.0))

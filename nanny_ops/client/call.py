@@ -52,4 +52,4 @@ def segment(text: str) -> str:
     """
     if text in {"", ".", ".."}:
         raise NotFound(f"'{text}' is not an id or a name.")
-    return quote(text, safe="", errors="surrogateescape")  # arguments may be no Unicode
+    return quote(text, safe="", errors="surrogateescape")  # arguments may not be valid Unicode

@@ -14,11 +14,11 @@ Cause = TypeVar("Cause", bound=BaseException)
 PROBE_TIMEOUT = 3.0
 BAD_REQUEST = 400
 #: Hints on trusting a private CA, for users and for agents.
-TRUST = "Name its authority with --ca-file or NANNY_CA_FILE, or look at it with 'nanny-ops login --trust'."
-AGENT_TRUST = "Name its authority with --ca-file or NANNY_AGENT_CA_FILE, or its own SHA-256 with --pin-sha256."
+TRUST = "Set its CA with --ca-file or NANNY_CA_FILE, or inspect it with 'nanny-ops login --trust'."
+AGENT_TRUST = "Set its CA with --ca-file or NANNY_AGENT_CA_FILE, or its own SHA-256 with --pin-sha256."
 #: Maximum depth of exception causes to inspect.
 MAX_DEPTH = 8
-#: Codes of X509_verify_cert(3): for another host name or address; not valid yet, or no more.
+#: Codes of X509_verify_cert(3): for another host name or address; not valid yet, or expired.
 OTHER_NAME, WRONG_TIME = (62, 64), (9, 10)
 
 

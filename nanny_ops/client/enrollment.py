@@ -1,4 +1,4 @@
-"""The client's calls about one's own session, and about machines awaiting approval."""
+"""Client methods for one's own session, and about machines awaiting approval."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from nanny_ops.client.call import Calls
 
 
 class EnrollmentCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for a code that a machine shows, and about its own token."""
+    """Methods of :class:`nanny_ops.client.Client` for a code that a machine shows, and about its own token."""
 
     def me(self) -> dict[str, Any]:
         """Show the token's account. Raises Unauthorized."""

@@ -1,4 +1,4 @@
-"""The client's calls about Proxmox VE, pending updates, events and the audit log."""
+"""Client methods for Proxmox VE, pending updates, events and the audit log."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
 
 
 class FleetCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with the fleet."""
+    """Methods of :class:`nanny_ops.client.Client` for the fleet."""
 
     _http: httpx.Client
 
@@ -22,7 +22,7 @@ class FleetCalls(Calls):
         return list(self._every("/api/upkeep", filters, limit))
 
     def inventory(self, noun: InventoryNoun, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
-        """List what agents have reported of Proxmox VE; filters as in the API, empty ones do not count."""
+        """List what agents have reported of Proxmox VE; filters as in the API, empty ones are ignored."""
         return list(self._every(f"/api/proxmox/{noun}", filters, limit))
 
     def inventory_item(self, noun: InventoryNoun, key: str) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The client's calls about investigations."""
+"""Client methods for investigations."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ PATH = "/api/investigations"
 
 
 class InvestigationCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with investigations."""
+    """Methods of :class:`nanny_ops.client.Client` for investigations."""
 
     def investigate(self, request: Mapping[str, Any], *, key: str = "") -> wire.Investigation:
-        """Start an investigation; fields as in InvestigationRequest. With a ``key`` it may be repeated without harm."""
+        """Start an investigation; fields as in InvestigationRequest. With a ``key`` it is idempotent."""
         headers = {"Idempotency-Key": key} if key else {}
         response = self._send("POST", PATH, body=dict(request), headers=headers, repeatable=bool(key))
         return self._record(wire.Investigation, self._json(response))

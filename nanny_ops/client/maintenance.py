@@ -1,4 +1,4 @@
-"""The client's calls about node maintenance."""
+"""Client methods for node maintenance."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATH = "/api/maintenances"
 
 
 class MaintenanceCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with maintenances."""
+    """Methods of :class:`nanny_ops.client.Client` for maintenances."""
 
     def start_maintenance(self, request: Mapping[str, Any], *, key: str = "") -> wire.Maintenance:
         """Start a maintenance or a plan; fields as in MaintenanceRequest. With a ``key`` it may be repeated."""

@@ -1,4 +1,4 @@
-"""The client's calls about notification targets, which are named by id or name."""
+"""Client methods for notification targets, which are named by id or name."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATH = "/api/notifications"
 
 
 class NotificationCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for notifications."""
+    """Methods of :class:`nanny_ops.client.Client` for notifications."""
 
     def notification_targets(self, limit: int) -> list[wire.NotificationTarget]:
         """List targets by name."""

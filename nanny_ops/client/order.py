@@ -1,4 +1,4 @@
-"""The client's calls about orders of every kind."""
+"""Client methods for orders of every kind."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
 
 
 class OrderCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with orders of every kind."""
+    """Methods of :class:`nanny_ops.client.Client` for orders of every kind."""
 
     def place_order(self, kind: str, request: Mapping[str, Any], *, key: str = "") -> wire_order.Order:
         """Place an order; fields as in its kind's request. With a ``key`` it is idempotent."""

@@ -1,4 +1,4 @@
-"""The client's calls about patch orders, batches and package exceptions."""
+"""Client methods for patch orders, batches and package exceptions."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ else:
 
 
 class PatchCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with patches."""
+    """Methods of :class:`nanny_ops.client.Client` for patches."""
 
     def place_patch(self, order: Mapping[str, Any], *, key: str = "") -> wire_patch.PatchOperation:
         """Order a dry run or an apply; fields as in PatchRequest. With a ``key`` it is idempotent."""

@@ -1,4 +1,4 @@
-"""The client's calls about playbooks and their runs."""
+"""Client methods for playbooks and their runs."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ else:
     wire_report = LazyModule("nanny_ops.protocol.play_report")
     wire_run = LazyModule("nanny_ops.protocol.playbook_run")
 
-#: Events asked for at once.
+#: Events per request.
 EVENTS = 500
 
 
 class PlaybookCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for playbooks."""
+    """Methods of :class:`nanny_ops.client.Client` for playbooks."""
 
     def playbooks(self, limit: int) -> list[dict[str, Any]]:
         """List the playbooks that may be run. Raises Unavailable where Ansible is not installed."""

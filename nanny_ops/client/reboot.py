@@ -1,4 +1,4 @@
-"""The client's calls about reboots."""
+"""Client methods for reboots."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
 
 
 class RebootCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with reboots."""
+    """Methods of :class:`nanny_ops.client.Client` for reboots."""
 
     def place_reboot(self, order: Mapping[str, Any], *, key: str = "") -> wire_reboot.Reboot:
         """Order a reboot; fields as in RebootRequest. With a ``key`` it is idempotent."""

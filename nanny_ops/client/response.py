@@ -33,7 +33,7 @@ def record(kind: type[T], values: Any) -> T:
     """
     try:
         return msgspec.convert(values, kind)
-    except msgspec.ValidationError:  # a newer control plane may send values that are no choice here
+    except msgspec.ValidationError:  # a newer control plane may send values that this release does not know
         return cast("T", _build(kind, values))
 
 

@@ -1,4 +1,4 @@
-"""The client's calls about rollouts."""
+"""Client methods for rollouts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
 
 
 class RolloutCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with rollouts."""
+    """Methods of :class:`nanny_ops.client.Client` for rollouts."""
 
     def plan_rollout(self, request: Mapping[str, Any]) -> wire.RolloutPlan:
         """Show what a rollout would do; fields as in RolloutRequest."""
@@ -23,7 +23,7 @@ class RolloutCalls(Calls):
         return self._record(wire.RolloutPlan, self._json(answer))
 
     def start_rollout(self, request: Mapping[str, Any], *, key: str = "") -> wire.Rollout:
-        """Start a rollout. With a ``key`` the call may be repeated without harm."""
+        """Start a rollout. With a ``key`` the call is idempotent."""
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/rollouts", body=dict(request), headers=headers, repeatable=bool(key))
         return self._record(wire.Rollout, self._json(answer))

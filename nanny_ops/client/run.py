@@ -1,4 +1,4 @@
-"""The client's calls about questions to the assistant."""
+"""Client methods for questions to the assistant."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class RunCalls(Calls, WatchCalls):
         raise RunFailed(last.get(wire.FAILED, {}).get("content", "The run was cancelled."), **ids)
 
     def run_status(self, run_id: str) -> wire.RunProgress:
-        """Show how far a run is, with its pending actions. Raises NotFound."""
+        """Show the progress of a run, with its pending actions. Raises NotFound."""
         return self._record(wire.RunProgress, self._object("GET", f"{PATH}/{segment(run_id)}/status"))
 
     def run_state(self, run_id: str) -> wire.AgentState:

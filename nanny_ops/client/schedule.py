@@ -1,4 +1,4 @@
-"""The client's calls about schedules; a ``key`` is an ID or a name."""
+"""Client methods for schedules; a ``key`` is an ID or a name."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
 
 
 class ScheduleCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with schedules."""
+    """Methods of :class:`nanny_ops.client.Client` for schedules."""
 
     def add_schedule(self, schedule: Mapping[str, Any]) -> wire.Schedule:
         """Create a schedule; fields as in ScheduleRequest. Raises NotFound, ValidationFailed, Conflict."""
@@ -42,7 +42,7 @@ class ScheduleCalls(Calls):
         return self._schedule("POST", f"/{segment(key)}/pause", {"until": until})
 
     def resume_schedule(self, key: str) -> wire.Schedule:
-        """End a pause and take back a skip."""
+        """End a pause and undo a skip."""
         return self._schedule("POST", f"/{segment(key)}/resume", {})
 
     def skip_schedule(self, key: str) -> wire.Schedule:

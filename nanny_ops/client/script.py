@@ -1,4 +1,4 @@
-"""The client's calls about scripts and the keys that sign them."""
+"""Client methods for scripts and the keys that sign them."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ else:
 
 
 class ScriptCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with scripts."""
+    """Methods of :class:`nanny_ops.client.Client` for scripts."""
 
     def add_script(self, name: str, content: str, description: str = "") -> wire_patch.ScriptVersion:
-        """Add a script, or find the version that is there already. Raises ValidationFailed, Forbidden."""
+        """Add a script, or return the existing version. Raises ValidationFailed, Forbidden."""
         body = {"name": name, "content": content, "description": description}
         return self._record(
             wire_patch.ScriptVersion, self._json(self._send("POST", "/api/scripts", body=body, repeatable=True))

@@ -1,4 +1,4 @@
-"""The client's calls about snapshots that orders made, and their removal."""
+"""Client methods for snapshots that orders made, and their removal."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ else:
 
 
 class SnapshotCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for snapshots."""
+    """Methods of :class:`nanny_ops.client.Client` for snapshots."""
 
     def snapshots(self, limit: int, **filters: str) -> list[wire_snapshot.SnapshotRow]:
-        """List what orders made, newest first; filters as in the API, empty ones do not count."""
+        """List what orders made, newest first; filters as in the API, empty ones are ignored."""
         return [self._record(wire_snapshot.SnapshotRow, row) for row in self._every("/api/snapshots", filters, limit)]
 
     def snapshot(self, key: str) -> wire_snapshot.SnapshotRow:

@@ -1,4 +1,4 @@
-"""The client's calls about the supply catalog."""
+"""Client methods for the supply catalog."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ PATH = "/api/supply-catalog"
 
 
 class SupplyCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with the supply catalog."""
+    """Methods of :class:`nanny_ops.client.Client` for the supply catalog."""
 
     def supply_options(self) -> list[wire.SupplyOption]:
-        """List the first 1,000 options, which is the most that a team has."""
+        """List the first 1,000 options, the maximum of a team."""
         return [self._record(wire.SupplyOption, row) for row in self._json(self._send("GET", PATH, repeatable=True))]
 
     def add_supply_option(self, option: Mapping[str, Any]) -> wire.SupplyOption:

@@ -1,4 +1,4 @@
-"""The client's calls about teams; a team is named by its id or its name."""
+"""Client methods for teams; a team is named by its id or its name."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ else:
 
 
 class TeamCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for teams."""
+    """Methods of :class:`nanny_ops.client.Client` for teams."""
 
     def teams(self, limit: int, **filters: str) -> list[wire.Team]:
-        """List the teams that one is in by name; the filter is name."""
+        """List your teams by name; the filter is name."""
         return [self._record(wire.Team, row) for row in self._every("/api/teams", filters, limit)]
 
     def team(self, team: str) -> wire.TeamDetail:
@@ -38,7 +38,7 @@ class TeamCalls(Calls):
         return self._record(wire.Team, self._json(self._send("DELETE", f"/api/teams/{segment(team)}", query=query)))
 
     def members(self, team: str, limit: int) -> list[wire.Member]:
-        """List who is in a team. Raises NotFound, Forbidden."""
+        """List the members of a team. Raises NotFound, Forbidden."""
         return [self._record(wire.Member, row) for row in self._every(f"/api/teams/{segment(team)}/members", {}, limit)]
 
     def join_team(self, team: str, email: str, role: str) -> wire.Member:
@@ -51,7 +51,7 @@ class TeamCalls(Calls):
         return self._record(wire.Member, self._json(answer))
 
     def team_key(self, team: str, *, renew: bool = False) -> wire.TeamKey:
-        """Return the SSH key of a team's playbooks, made if there is none. Raises NotFound, Forbidden, Conflict."""
+        """Return the SSH key of a team's playbooks, created if missing. Raises NotFound, Forbidden, Conflict."""
         if renew:
             return self._record(wire.TeamKey, self._json(self._send("POST", f"/api/teams/{segment(team)}/ssh-key")))
         return self._record(wire.TeamKey, self._team("GET", team, "/ssh-key"))

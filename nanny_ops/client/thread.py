@@ -1,4 +1,4 @@
-"""The client's calls about threads."""
+"""Client methods for threads."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PATH, PAGE = "/api/threads", 100
 
 
 class ThreadCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with threads; another person's raises Forbidden."""
+    """Methods of :class:`nanny_ops.client.Client` for threads; another person's raises Forbidden."""
 
     def threads(self, limit: int = PAGE, *, archived: bool = False) -> list[wire.Thread]:
         """List your threads, newest first; with ``archived`` those too."""

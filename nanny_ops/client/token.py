@@ -1,4 +1,4 @@
-"""The client's calls about tokens."""
+"""Client methods for tokens."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ TokenNoun = Literal["tokens", "enrollment-tokens"]
 
 
 class TokenCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with tokens."""
+    """Methods of :class:`nanny_ops.client.Client` for tokens."""
 
     def add_token(self, noun: TokenNoun, body: Mapping[str, Any]) -> dict[str, Any]:
         """Create a token; its secret is returned only this once. Raises ValidationFailed, Forbidden, NotFound."""

@@ -1,4 +1,4 @@
-"""The client's calls about the assistant's tools."""
+"""Client methods for the assistant's tools."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ else:
 
 
 class ToolCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with tools."""
+    """Methods of :class:`nanny_ops.client.Client` for tools."""
 
     def tools(self) -> list[wire.ToolInfo]:
         """List the tools."""

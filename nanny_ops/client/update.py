@@ -1,4 +1,4 @@
-"""The client's calls about releases of the agent and updates to them."""
+"""Client methods for releases of the agent and updates to them."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ T = TypeVar("T")
 
 
 class UpdateCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for the agents' own versions."""
+    """Methods of :class:`nanny_ops.client.Client` for the agents' own versions."""
 
     def add_release(self, archive: Path) -> wire_release.Release:
-        """Add a release, or find the one that is there already. Raises ValidationFailed, Forbidden, TooLarge."""
+        """Add a release, or return the existing one. Raises ValidationFailed, Forbidden, TooLarge."""
         with archive.open("rb") as file:
             return self._record(wire_release.Release, self._json(self._send("POST", "/api/releases", content=file)))
 

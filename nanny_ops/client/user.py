@@ -1,4 +1,4 @@
-"""The client's calls about people's accounts."""
+"""Client methods for people's accounts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ else:
 
 
 class UserCalls(Calls):
-    """Calls of :class:`nanny_ops.client.Client` for accounts; only one's own password needs no admin."""
+    """Methods of :class:`nanny_ops.client.Client` for accounts; only one's own password needs no admin."""
 
     def users(self, limit: int, **filters: str) -> list[wire.User]:
         """List accounts by address; the filter is email. Raises Forbidden."""

@@ -19,7 +19,7 @@ else:
     wire = LazyModule("nanny_ops.protocol.watch")
 
 StreamNoun = Literal["orders", "patches", "patch-batches", "reboots", "updates", "playbook-runs"]
-#: An event's name and its data; an empty name where for a while only heartbeats came.
+#: An event's name and its data; the name is empty after a period with only heartbeats.
 Event = tuple[str, dict[str, Any]]
 #: Seconds without an event after which idleness is reported; a heartbeat may come slightly early.
 QUIET = HEARTBEAT - 1

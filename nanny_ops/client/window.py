@@ -1,4 +1,4 @@
-"""The client's calls about windows; a ``key`` is an ID or a name."""
+"""Client methods for windows; a ``key`` is an ID or a name."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ else:
 
 
 class WindowCalls(Calls):
-    """What :class:`nanny_ops.client.Client` can do with windows."""
+    """Methods of :class:`nanny_ops.client.Client` for windows."""
 
     def add_window(self, window: Mapping[str, Any]) -> wire.Window:
         """Create a window; fields as in WindowRequest. Raises ValidationFailed, Conflict."""

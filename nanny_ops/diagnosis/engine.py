@@ -1,4 +1,4 @@
-"""Investigate by rules: from the results so far to the next step or the diagnosis, without state or I/O."""
+"""Investigate by rules: derive the next step or the diagnosis from the results so far, without state or I/O."""
 
 import dataclasses
 import functools
@@ -21,13 +21,13 @@ from nanny_ops.protocol.diagnosis import (
 )
 
 MAX_STEPS = 5
-#: Commands in a step; more wait for the next one.
+#: Maximum commands in a step; the rest waits for the next one.
 MAX_COMMANDS = 96
 MAX_TRACES = 2
 TRACE_SECONDS = 3
 #: Measures of each probe that a model is given.
 MAX_CONTEXT_ROWS = 8
-#: What parsing raises for output of an unexpected shape; a machine can send anything.
+#: Exceptions that parsing raises for unexpected output; a machine can send anything.
 _MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
 
 
@@ -73,7 +73,7 @@ def measures(question: str, scope: Scope, history: Sequence[StepResults], rules:
 
 
 def examine(survey: Survey, rules: Sequence[Rule]) -> Findings:
-    """Run the probes of the rules that apply, in the order of the question's words, and weigh their measures."""
+    """Run the probes of the applicable rules, most relevant to the question first, and evaluate their measures."""
     rules = sorted((rule for rule in rules if _applies(rule, survey)), key=lambda rule: -survey.mentions(rule.words))
     for survey.subject, source in SOURCES.items():
         try:
@@ -131,7 +131,7 @@ def _checked(value: Any, kind: str) -> Value:
 
 
 def _traces(causes: Sequence[Verdict], scope: Scope, history: Sequence[StepResults]) -> list[TraceRequest]:
-    # The node's kernel does not see into a virtual machine.
+    # The node's kernel cannot trace inside a virtual machine.
     if scope.type == "vm" or any(step.ebpf_results or not step.command_results for step in history):
         return []
     names = list(dict.fromkeys(cause.rule.trace for cause in causes if cause.rule.trace))[:MAX_TRACES]

@@ -56,7 +56,7 @@ class Findings:
         )
 
     def _with_effects(self, verdict: Verdict) -> Cause:
-        """Keep matches of other probes that a cause beats visible, in case they are a separate problem."""
+        """Keep matches of other probes that a cause outranks, in case they are a separate problem."""
         beaten = [other for other in self.verdicts if other.margin >= 0 and verdict.beats(other)]
         effects = [other.render(other.rule.title) for other in beaten if other.rule.probe != verdict.rule.probe]
         cause = verdict.to_cause()

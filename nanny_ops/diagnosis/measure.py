@@ -33,7 +33,7 @@ class Probe:
     targets: tuple[TargetType, ...] = ALL_TARGETS
     #: Template that describes a measure when no rule matches.
     normal: str = ""
-    #: What to report when there is no measure; empty if the subject then does not exist on the machine.
+    #: The text to report if there is no measure; empty if the subject then does not exist on the machine.
     absent: str = ""
 
     @functools.cached_property
@@ -80,5 +80,5 @@ def _scaled(value: float, units: dict[str, float]) -> str:
 
 
 def ratio(part: float, whole: float) -> float:
-    """Divide to four decimal places; 0 if there is no whole."""
+    """Divide to four decimal places; 0 if the divisor is 0."""
     return round(part / whole, 4) if whole > 0 else 0.0

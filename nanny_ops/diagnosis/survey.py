@@ -77,7 +77,7 @@ class Output:
 
     @property
     def failure(self) -> str:
-        """Return why the output is of no use."""
+        """Return why the output is unusable."""
         program = _program(self.command)
         if self.missing:
             return self.result.error.rstrip(".") or f"{program} is not installed"
@@ -159,7 +159,7 @@ class Survey:
 
 
 def shared(read: Callable[[Survey], T]) -> Callable[[Survey], T]:
-    """Compute a function of the survey once a pass."""
+    """Cache a function of the survey for one pass."""
 
     @functools.wraps(read)
     def cached(survey: Survey) -> T:

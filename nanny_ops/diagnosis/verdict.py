@@ -77,7 +77,7 @@ def _score(rule: Rule, values: Values) -> int:
 
 
 def unconfirmed(verdicts: Sequence[Verdict], mentioned: Callable[[Rule], bool]) -> list[Verdict]:
-    """Return the matches of tentative rules that no measure, effect or complaint shows to be unwanted."""
+    """Return the matches of tentative rules that no measure, effect or user's report confirms."""
     matches = [verdict for verdict in verdicts if verdict.margin >= 0 and not verdict.rule.harmless]
 
     def unwanted(match: Verdict) -> bool:
@@ -89,7 +89,7 @@ def unconfirmed(verdicts: Sequence[Verdict], mentioned: Callable[[Rule], bool]) 
 
 
 def rank(verdicts: Sequence[Verdict], relevance: Callable[[Verdict], int]) -> list[Verdict]:
-    """Return the causes that no other explains: those that bear on the question first, then by their evidence."""
+    """Return the causes that no other explains: those relevant to the question first, then by their evidence."""
     matches = [verdict for verdict in verdicts if verdict.margin >= 0 and not verdict.rule.harmless]
 
     def order(cause: Verdict) -> tuple[int, ...]:

@@ -96,7 +96,7 @@ def _check_script(job: ScriptJob) -> None:
     if len(job.script) > SCRIPT_CAP:
         raise _refusal(f"A script of {len(job.script)} bytes is too large.")
     if hashlib.sha256(job.script).hexdigest() != job.sha256:
-        raise _refusal("The script is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
+        raise _refusal("The script does not match its SHA-256.", Outcome.CHECKSUM_MISMATCH)
     _check_arguments(job.argv)
     if job.dry_run and job.argv[:1] != ["--dry-run"]:
         raise _refusal("The first argument of a dry run must be --dry-run.")
@@ -116,7 +116,7 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
         if len(hook.script) > SCRIPT_CAP or not 1 <= hook.timeout_seconds <= MAX_TIMEOUT:
             raise _refusal("A hook is too large, or its time limit is out of bounds.")
         if hashlib.sha256(hook.script).hexdigest() != hook.sha256:
-            raise _refusal("A hook is not the one that its SHA-256 names.", Outcome.CHECKSUM_MISMATCH)
+            raise _refusal("A hook does not match its SHA-256.", Outcome.CHECKSUM_MISMATCH)
         _check_arguments(hook.argv)
     if any(probe.kind == "command" for probe in plan.probes):
         raise _refusal("Probe commands are unsigned; use a hook instead.")

@@ -63,7 +63,7 @@ class Keyring:
         Raises SettingsError, MachineError, and VerbRefused if no key is trusted.
         """
         if len(offered) > MAX_KEYS:
-            raise VerbRefused(f"{len(offered)} keys are more than a team may have.")
+            raise VerbRefused(f"{len(offered)} keys exceed the limit of a team.")
         if self.source == REGISTRATION:
             with self._lock:
                 self._extend(offered, policy)

@@ -1,4 +1,4 @@
-"""Real snapshots: subvolumes of a btrfs, on a disk of its own that is a file here."""
+"""Real snapshots: subvolumes of a btrfs file system in a loop-mounted file."""
 
 import os
 from collections.abc import Iterator
@@ -28,12 +28,12 @@ def is_subvolume(path: Path) -> bool:
 
 
 def create(path: Path) -> None:
-    """Make an empty subvolume. Raises MachineError."""
+    """Create an empty subvolume. Raises MachineError."""
     must(["btrfs", "--quiet", "subvolume", "create", str(path)], DEADLINE)
 
 
 def snapshot(source: Path, target: Path) -> None:
-    """Make a subvolume that holds what another one holds now. Raises MachineError."""
+    """Create a snapshot of a subvolume. Raises MachineError."""
     must(["btrfs", "--quiet", "subvolume", "snapshot", str(source), str(target)], DEADLINE)
 
 

@@ -59,7 +59,7 @@ class Child:
             raise MachineError(f"{self.name} failed; it said:\n{self.output()[-2000:]}")
 
     def end(self, grace: float = GRACE) -> None:
-        """End it, by force when it has not ended ``grace`` seconds after the request."""
+        """Stop it; kill it if it has not exited after ``grace`` seconds."""
         if not self.running:
             return
         self._process.terminate()
@@ -88,7 +88,7 @@ class Children:
         return child
 
     def first_dead(self) -> Child | None:
-        """Return a child that should run but does not."""
+        """Return a child that has exited unexpectedly."""
         return next((child for child in self._children if not child.running), None)
 
     def forget(self, child: Child) -> None:
@@ -96,7 +96,7 @@ class Children:
         self._children.remove(child)
 
     def end(self) -> None:
-        """End all."""
+        """Stop all children."""
         threads = [threading.Thread(target=child.end) for child in reversed(self._children)]
         for thread in threads:
             thread.start()
@@ -115,5 +115,5 @@ def nursery(logs: Path) -> Iterator[Children]:
 
 
 def show(argv: Sequence[str], environ: Mapping[str, str], deadline: float) -> int:
-    """Run a program in the foreground, as a person would, and return its exit code."""
+    """Run a program in the foreground and return its exit code."""
     return subprocess.run(list(argv), env=dict(environ), timeout=deadline, check=False).returncode

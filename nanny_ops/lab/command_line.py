@@ -11,7 +11,7 @@ class Refused(Exception):
     """A program ends with a text on stderr and an exit code."""
 
     def __init__(self, text: str, code: int = 255) -> None:
-        """Take the text and the code."""
+        """Store the text and the code."""
         self.text = text
         self.code = code
         super().__init__(text)

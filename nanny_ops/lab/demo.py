@@ -35,9 +35,9 @@ from nanny_ops.protocol.enrollment import USER_CODE_ALPHABET, USER_CODE_LENGTH
 from nanny_ops.protocol.operation import ENDED
 
 EMAIL = "admin@example.com"
-#: What the owner of the nodes allows: without a word of theirs there would be dry runs only.
+#: The nodes' policy; without one only dry runs would be allowed.
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
-#: Seconds that each wait may take before the demo gives up and says where it was.
+#: Timeout of each wait in seconds.
 TIMEOUT = 120
 #: What the docs recommend beside the role PVEAuditor.
 PRIVILEGES = frozenset(
@@ -56,7 +56,7 @@ PLAN = LabPlan(nodes=3, guests=12, real=2)
 
 @dataclass(frozen=True)
 class Stage:
-    """What the acts share: where the control plane is and how to speak to it as its admin."""
+    """State shared by the demo's steps: the control plane's address and its admin's credentials."""
 
     home: Path
     url: str
@@ -81,7 +81,7 @@ class Demo:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Play the demo; ``--once`` ends it after the result."""
+    """Run the demo; ``--once`` exits after the result."""
     parser = argparse.ArgumentParser(prog="./run demo", description="See an order run in a container.")
     parser.add_argument("--once", action="store_true", help="End after the result.")
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")
@@ -144,7 +144,7 @@ def _plan() -> LabPlan:
 
 
 def _image_later(lab: Lab) -> "Future[Path] | None":
-    """Begin to make the image of the real containers, which takes a minute when it is done for the first time."""
+    """Start building the image of the real containers, which takes a minute the first time."""
     if not lab.plan.real:
         return None
     pool = ThreadPoolExecutor(1, "image")
@@ -192,7 +192,7 @@ def _print_intro(lab: Lab) -> None:
 
 
 def _enrol(stage: Stage, lab: Lab, children: Children) -> None:
-    """Bring one agent per node through the device flow and start it."""
+    """Enrol one agent per node through the device flow and start it."""
     _print("Enrolling one agent per node by the device flow: a code is shown, the admin allows it")
     _allow_reading(lab)
     token_file = stage.home / "pve-token"

@@ -96,7 +96,7 @@ class EmulatedMachine:
         return self.directory / "console"
 
     def create(self) -> None:
-        """Make its disk. Raises MachineError."""
+        """Create its disk. Raises MachineError."""
         with self.disk.open("xb") as file:
             file.truncate(DISK)
         must(["mkfs.ext4", "-q", "-F", "-d", str(self.image), str(self.disk)], DISK_DEADLINE)

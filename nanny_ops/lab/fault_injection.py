@@ -31,12 +31,12 @@ REASONS = {
 
 
 class Lab(Protocol):
-    """What is needed of a lab."""
+    """The interface of a lab that faults need."""
 
     faults: Faults
     access: Access
     cluster: Cluster
-    #: Seconds before a 401, and by which the clock is ahead.
+    #: Seconds before a 401, and the clock's offset.
     refusal_delay: float
     skew: float
 

@@ -32,16 +32,16 @@ VOLATILE = (
 )
 #: Rewritten with the same content when a user is added and removed.
 REWRITTEN = ("/etc/group", "/etc/gshadow", "/etc/passwd", "/etc/shadow")
-#: Paths of a running system that are not on disk.
+#: Runtime paths that are not on disk.
 RUNTIME_PATHS = ("/dev", "/proc", "/run", "/sys", "/tmp")
 #: Traces that SSH and Ansible leave on a machine.
 SSH_PATHS = ("/var/lib/systemd", "/etc/ssh")
 
 
 def snapshot(root: Path, *, without: Collection[str] = ()) -> dict[str, str]:
-    """Describe every path below ``root``; ``without`` names paths (with all below them) that are left out.
+    """Describe every path below ``root`` except the trees in ``without``.
 
-    A directory's size and time are left out: they change when a file comes and goes, which its other lines show.
+    A directory's size and time are left out: they change when a file is added or removed, which other lines show.
     """
     entries: dict[str, str] = {}
     for folder, folders, files in os.walk(root):

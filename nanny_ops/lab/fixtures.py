@@ -1,4 +1,4 @@
-"""Sample data of a generated installation beside nodes and guests: worn disks, disk pools, jobs, and faults."""
+"""Sample data for a generated cluster besides nodes and guests: worn disks, disk pools, jobs, and faults."""
 
 import random
 from dataclasses import replace
@@ -14,7 +14,7 @@ _SLOW = Disk("/dev/sda", "hdd", 4000 * GIB, "Lab HDD 4000", vendor="Lab", health
 
 
 def populate(cluster: Cluster, seed: int, now: float) -> None:
-    """Add all of it to a cluster with its guests; the same seed adds the same. ``now`` in seconds of the epoch."""
+    """Add the sample data to a cluster, reproducibly for a seed. ``now`` is in seconds since the epoch."""
     rng = random.Random(seed + 2)
     for number, node in enumerate(cluster.nodes.values(), 1):
         node.disks = _disks(rng, number)

@@ -23,7 +23,7 @@ FIRST_NUMBER, NUMBERS = 20, 230
 
 @dataclass(frozen=True)
 class LabPlan:
-    """How large a lab is; ``real`` of the ``guests`` are real containers, the others simulated or figures only."""
+    """The size of a lab; ``real`` of the ``guests`` are real containers, the others are simulated."""
 
     nodes: int = 3
     guests: int = 12
@@ -77,7 +77,7 @@ def draw_guests(plan: LabPlan) -> list[Guest]:
 
 
 def stopped_at_first(guest: Guest) -> bool:
-    """Return whether a guest does not run when the lab opens: every fifth that is not real, and templates."""
+    """Return whether a guest is initially stopped: every fifth that is not real, and templates."""
     return guest.template or (not guest.real and guest.vmid % 5 == 0)
 
 

@@ -35,7 +35,7 @@ class Guest(Protocol):
         """Stop it at once."""
 
     def shutdown(self, timeout: float) -> bool:
-        """Ask it to end within ``timeout`` seconds; return whether it did."""
+        """Shut it down within ``timeout`` seconds; return whether it did."""
 
 
 class CopyFailed(Exception):

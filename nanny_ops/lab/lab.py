@@ -1,4 +1,4 @@
-"""A lab: a simulated Proxmox VE cluster with real containers in it, opened and closed as one thing."""
+"""A lab: a simulated Proxmox VE cluster with real containers, opened and closed as a unit."""
 
 import os
 import secrets
@@ -111,7 +111,7 @@ class Lab:
         self.close()
 
     def open(self) -> None:
-        """Make the guests, start them and the API. Raises SettingsError, MachineError; leaves nothing behind then."""
+        """Create the guests, start them and the API. Raises SettingsError, MachineError; leaves nothing behind then."""
         if self.plan.real and (missing := lxc.missing()):
             raise SettingsError("Real containers are not possible here. " + " ".join(missing))
         self.home.mkdir(parents=True)
@@ -122,7 +122,7 @@ class Lab:
             self.manager.run()
 
     def add_containers(self) -> None:
-        """Make and start the real containers of a lab that opened without them. Raises SettingsError, MachineError."""
+        """Create and start the real containers of a lab opened without them. Raises SettingsError, MachineError."""
         image = demo_guest.prepared_image(self.cache, self.mirror)
         for vmid in self.real_vmids():
             self.power.container(vmid).create(image, self.cluster.guests[vmid].name)
@@ -224,7 +224,7 @@ class Lab:
 
     @property
     def trees(self) -> tuple[ConfTree, ...]:
-        """Return the places that have the files of the cluster."""
+        """Return the directories that hold the cluster's files."""
         return (ConfTree(self.home),)
 
     def _write_members(self, quorate: bool) -> None:

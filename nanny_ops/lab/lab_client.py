@@ -40,7 +40,7 @@ class ApiError(Refused):
     """The API has refused a call; ``status`` is its status, ``errors`` the wrong parameters by name."""
 
     def __init__(self, text: str, status: int, errors: dict[str, str]) -> None:
-        """Take the message and its details."""
+        """Store the message and its details."""
         self.status = status
         self.errors = errors
         super().__init__(text, next((code for head, code in CODES.items() if text.startswith(head)), 255))
@@ -76,7 +76,7 @@ class LabClient:
         self._ticket: dict[str, str] = {}
 
     def ask(self, method: str, path: str, parameters: dict[str, Any] | None = None) -> Any:
-        """Return the ``data`` of a call. Raises Declined."""
+        """Return the ``data`` of a call. Raises ApiError."""
         if not self._ticket:
             answer = self._send("POST", "/access/ticket", {"username": "root@pam", "password": self.key.password}, {})
             cookie = f"PVEAuthCookie={quote(answer['ticket'], safe='')}"
@@ -84,18 +84,18 @@ class LabClient:
         return self._send(method, path, parameters or {}, self._ticket)
 
     def run_task(self, method: str, path: str, parameters: dict[str, Any] | None = None) -> list[str]:
-        """Make a call, wait for the task that it begins, and return its output. Raises Declined, Refused."""
+        """Make a call, wait for the task that it begins, and return its output. Raises ApiError, Refused."""
         data = self.ask(method, path, parameters)
         return self.finish(data) if isinstance(data, str) and data.startswith("UPID:") else []
 
     def unlock(self, vmid: int, kind: str) -> None:
-        """Remove a guest's lock, which no call of the API can do. Raises Declined."""
+        """Remove a guest's lock, which no call of the API can do. Raises ApiError."""
         if "lock" not in self.ask("GET", f"/nodes/{self.node}/{kind}/{vmid}/config"):
             raise Refused("no lock found trying to remove any lock")
         self._send("POST", f"{UNLOCK}{vmid}", {}, {PASSWORD_HEADER: self.key.password})
 
     def set_ha_mode(self, verb: str, node: str) -> None:
-        """Enable or disable a node's HA maintenance mode, which no call of the API can do. Raises Declined."""
+        """Enable or disable a node's HA maintenance mode, which no call of the API can do. Raises ApiError."""
         self._send("POST", f"{HA_MODE}{verb}/{quote(node, safe='')}", {}, {PASSWORD_HEADER: self.key.password})
 
     def finish(self, upid: str) -> list[str]:
@@ -137,9 +137,9 @@ class LabClient:
 
 
 class TaskFailed(Refused):
-    """A task failed; ``said`` is its output until then."""
+    """A task failed; ``output`` is its log so far."""
 
     def __init__(self, text: str, output: list[str]) -> None:
-        """Take the exit status and the lines."""
+        """Store the exit status and the log."""
         self.output = output
         super().__init__(text)

@@ -60,7 +60,7 @@ class Container:
         return self.path / self.name / "rootfs"
 
     def create(self, image: Path, hostname: str) -> None:
-        """Write the configuration and lay the image under the root. Raises MachineError."""
+        """Write the configuration and create the root file system from the image. Raises MachineError."""
         self.rootfs.parent.mkdir(parents=True)
         (self.path / self.name / "config").write_text(self._config(hostname))  # first: cleanup relies on it
         if btrfs.holds(self.rootfs.parent):

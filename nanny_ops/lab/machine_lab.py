@@ -63,7 +63,7 @@ class MachineLab(Lab):
     machines: Mapping[str, SystemdMachine] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Draw the cluster; nothing is started."""
+        """Generate the cluster; nothing is started."""
         super().__post_init__()
         where: Callable[[int], str] = lambda vmid: self.cluster.guests[vmid].node  # noqa: E731 - one word for a type
         self.power = MachinePower(self.home, self.prefix, Figures(self.now), self.machines, where)

@@ -37,7 +37,7 @@ class MachineNetwork:
         return IPv4Interface((int(self.addresses.network_address) + place, self.addresses.prefixlen))
 
     def connect(self) -> None:
-        """Make the bridge and give this host its address. Raises MachineError."""
+        """Create the bridge and give this host its address. Raises MachineError."""
         must(["ip", "link", "add", self.bridge, "type", "bridge"], TOOL_DEADLINE)
         must(["ip", "address", "add", str(self.interface(1)), "dev", self.bridge], TOOL_DEADLINE)
         must(["ip", "link", "set", self.bridge, "up"], TOOL_DEADLINE)

@@ -12,7 +12,7 @@ FOLDER = Path("/run/nanny-lab-machines")
 
 
 class MachineNote:
-    """The note of one machine, held from its making until :meth:`drop` or the end of this process."""
+    """The record of one machine, locked from its creation until :meth:`drop` or the end of this process."""
 
     def __init__(self, home: Path, folder: Path = FOLDER) -> None:
         """Record that a machine's files are in ``home``, whose last part is its name."""
@@ -23,7 +23,7 @@ class MachineNote:
         os.write(self._file, str(home.absolute()).encode())
 
     def drop(self) -> None:
-        """Forget the machine; once only."""
+        """Remove the record; call it only once."""
         self.path.unlink(missing_ok=True)
         os.close(self._file)
 

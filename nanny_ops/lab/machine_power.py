@@ -1,4 +1,4 @@
-"""Containers of LXC inside a machine of the lab, and power over those of a cluster whose nodes are machines."""
+"""LXC containers inside a lab machine, and the power backend of a cluster whose nodes are machines."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -84,7 +84,7 @@ class MachineContainer(Container):
 
 @dataclass(frozen=True)
 class MachinePower(LabPower):
-    """Power over containers in machines, by the node's name; ``where`` returns a guest's node."""
+    """The power backend for containers in machines, by node name; ``where`` returns a guest's node."""
 
     machines: Mapping[str, SystemdMachine]
     where: Callable[[int], str]

@@ -15,7 +15,7 @@ SIMULATED_SHARE = 8
 
 @dataclass(frozen=True)
 class LabPower:
-    """Power over the guests of the lab in ``directory``; container names begin with ``prefix``."""
+    """The power backend for the guests of the lab in ``directory``; container names begin with ``prefix``."""
 
     directory: Path
     prefix: str
@@ -46,7 +46,7 @@ class LabPower:
         return Reading(True, 100_000 + guest.vmid, simulated.uptime(), guest.memory * MIB // SIMULATED_SHARE)
 
     def create(self, guest: Guest) -> None:
-        """Make a simulated container; a machine is figures only."""
+        """Create a simulated container; a virtual machine only has a recorded state."""
         if guest.kind == "qemu":
             self.figures.create(guest)
         else:
@@ -67,7 +67,7 @@ class LabPower:
             self.backend(guest).stop()
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
-        """Ask it to end within ``timeout`` seconds; return whether it did."""
+        """Shut it down within ``timeout`` seconds; return whether it did."""
         if guest.kind == "qemu":
             return self.figures.shutdown(guest, timeout)
         if not guest.habits.heeds_shutdown and not guest.real:

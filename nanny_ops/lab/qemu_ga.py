@@ -31,7 +31,7 @@ class AgentRefused(Exception):
 
 @dataclass
 class RealInside:
-    """The insides of machines: those with a socket are real, all others as ``others`` has them."""
+    """Guest agents of machines: real for those with a socket, delegated to ``others`` for the rest."""
 
     sockets: Mapping[int, Path]
     others: Inside

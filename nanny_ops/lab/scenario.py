@@ -1,4 +1,4 @@
-"""``./run molecule``: play scenarios of Molecule one after the other, and end with a table of them.
+"""``./run molecule``: run scenarios of Molecule one after the other, and end with a table of them.
 
 ``./run molecule agent -- --destroy never`` passes what follows ``--`` to ``molecule test``. Another command of Molecule
 takes the place of ``test`` by ``--command``: ``./run molecule agent --command converge``.
@@ -45,12 +45,12 @@ class ScenarioResult:
 
 
 def names(folder: Path = FOLDER) -> list[str]:
-    """Return the scenarios that there are."""
+    """Return the available scenarios."""
     return sorted(path.parent.name for path in folder.glob("*/molecule.yml"))
 
 
 def chosen(wanted: Sequence[str], available: Sequence[str]) -> list[str]:
-    """Return the scenarios to play, all where none is named. Raises SettingsError."""
+    """Return the scenarios to run, all where none is named. Raises SettingsError."""
     for name in wanted:
         if name not in available:
             raise SettingsError(f"There is no scenario '{name}'; there is: {', '.join(available)}.")
@@ -70,7 +70,7 @@ def environment(environ: Mapping[str, str], command: str, options: Sequence[str]
 def play(
     scenarios: Sequence[str], run: Callable[[str], int], clock: Callable[[], float] = time.monotonic
 ) -> list[ScenarioResult]:
-    """Play scenarios in turn, also after one that failed."""
+    """Run scenarios in turn, also after one that failed."""
     played = []
     for name in scenarios:
         start_time = clock()
@@ -99,7 +99,7 @@ def _interrupt(*_signal: object) -> NoReturn:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Play what the command line names, print the table and return the exit code."""
+    """Run the scenarios on the command line, print the table and return the exit code."""
     given = list(sys.argv[1:] if argv is None else argv)
     cut = given.index("--") if "--" in given else len(given)
     about = f"Play scenarios of Molecule: {', '.join(names())}; all of them where none is named."

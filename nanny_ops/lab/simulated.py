@@ -65,7 +65,7 @@ class SimulatedGuest:
         return self.rootfs / "var/lib/simulated/packages.tsv"
 
     def create(self, hostname: str, packages: list[Package], stand_ins: Path) -> None:
-        """Make the directories and the simulated apt and dpkg."""
+        """Create the directories and the simulated apt and dpkg."""
         for relative in (*OWN, "var/log", "var/tmp", "var/lib/simulated", "var/lib/dpkg", "var/lib/apt/lists"):
             (self.rootfs / relative).mkdir(parents=True, exist_ok=True)
         (self.rootfs / "etc/hostname").write_text(hostname + "\n")
@@ -96,11 +96,11 @@ class SimulatedGuest:
         return 0 if since is None else max(0, int(time.time() - since))
 
     def start(self) -> None:
-        """Note that it runs."""
+        """Record that it runs."""
         self._write_state(time.time())
 
     def stop(self) -> None:
-        """Note that it does not run."""
+        """Record that it does not run."""
         self._write_state(None)
 
     def shutdown(self, timeout: float) -> bool:

@@ -44,7 +44,7 @@ class Testbed:
     _open: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
 
     def __enter__(self) -> Self:
-        """Make the network, boot the machines, start the control plane. Raises SettingsError, MachineError."""
+        """Create the network, boot the machines, start the control plane. Raises SettingsError, MachineError."""
         with contextlib.ExitStack() as opening:
             address = self._settle(opening) if self.plan.machines else self.plan.address
             if self.plan.control_plane:

@@ -219,7 +219,7 @@ def _interrupt(*_signal: object) -> NoReturn:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Do what the command line says and return the exit code."""
+    """Run the command line and return the exit code."""
     parser = argparse.ArgumentParser(prog="testbed_keeper", description=str(__doc__).splitlines()[0])
     parser.add_argument("command", choices=("start", "keep", "stop", "cut", "boot"))
     parser.add_argument("directory", type=Path, help="Directory of its plan, description and log.")

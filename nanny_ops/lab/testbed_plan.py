@@ -14,7 +14,7 @@ from nanny_ops.lab.rpm_machine import RELEASES, rpm_machine
 
 #: Where a machine sees the lab's own code and the image of a container, where it asks for them.
 CODE, GUEST_IMAGE = "/srv/code", "/srv/guest"
-#: A network has 29 addresses for machines; two cores boot eight at once in a bearable time.
+#: A network has 29 addresses for machines; two cores boot eight at once in acceptable time.
 MAX_MACHINES = 8
 
 
@@ -68,7 +68,7 @@ class TestbedPlan(msgspec.Struct, frozen=True):
 
     @property
     def cluster(self) -> LabPlan:
-        """Return the plan of the cluster: a real container on each node, and half as many machines of figures."""
+        """Return the plan of the cluster: a real container on each node, and half as many simulated VMs."""
         number = len(self.nodes)
         return LabPlan(nodes=number, guests=number * 3 // 2, real=number, version=self.proxmox)
 

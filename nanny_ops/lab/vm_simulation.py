@@ -34,7 +34,7 @@ THREADS = 16
 
 @dataclass
 class SimulatedInside:
-    """The insides of all machines of a lab."""
+    """The simulated guest systems of all virtual machines of a lab."""
 
     power: LabPower
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -42,7 +42,7 @@ class SimulatedInside:
     _pool: ThreadPoolExecutor = field(default_factory=lambda: ThreadPoolExecutor(THREADS, "lab-inside"))
 
     def spawn(self, work: Callable[[], None]) -> None:
-        """Run a function beside everything else, until :meth:`close`."""
+        """Run a function in the background, until :meth:`close`."""
         if not self._closing.is_set():
             self._pool.submit(work)
 

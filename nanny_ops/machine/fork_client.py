@@ -55,7 +55,7 @@ def request_fork(folder: Path, directory: Path, seal: str, environ: Mapping[str,
             wire.sendall(request)
             wire.shutdown(socket.SHUT_WR)
             answer = wire.recv(16)
-    except OSError:  # none listens, or it has just ended; the caller has another way
+    except OSError:  # no server listens, or it has just exited; the caller falls back
         return None
     return int(answer) if answer.isdigit() else None
 

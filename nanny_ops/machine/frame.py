@@ -137,5 +137,5 @@ def read_reply(content: bytes) -> HelperAnswer | UpdateState:
 
 def _framed(content: bytes, cap: int) -> bytes:
     if len(content) > cap:
-        raise VerbRefused(f"{len(content)} bytes are too many for one frame of at most {cap}.")
+        raise VerbRefused(f"{len(content)} bytes exceed the frame limit of {cap}.")
     return HEAD.pack(len(content)) + content

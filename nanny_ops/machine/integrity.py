@@ -45,7 +45,7 @@ def _check_script(script: ScriptJob | HookScript) -> Problem | None:
     if len(good) >= script.threshold:
         return None
     sentence = (
-        f"Just before its start {len(good)} of {script.threshold} signatures of the script were valid; it was not run."
+        f"Only {len(good)} of {script.threshold} signatures of the script were valid at its start; it was not run."
     )
     return Problem(Outcome.SIGNATURE_INVALID, sentence)
 

@@ -64,7 +64,7 @@ def start(jobs_dir: Path, job: Job, *, launch: Launch = launch) -> JobState:
     """Start a job outside this process; repeated calls start it only once. Raises DiskFull, MachineError."""
     directory = directory_of(jobs_dir, job.job_id)
     if get_state(jobs_dir, job.job_id).phase is JobPhase.READY and not is_written(directory, job):
-        delete(jobs_dir, job.job_id)  # never begun, and not what was verified this time
+        delete(jobs_dir, job.job_id)  # never started, and different from the verified order
     if not directory.exists():
         write_order(jobs_dir, job)
     return _begin(jobs_dir, job.job_id, launch, seal(job))
@@ -116,7 +116,7 @@ def recover(jobs_dir: Path, job_id: str, *, launch: Launch = launch) -> JobState
     orphaned = state.phase is JobPhase.LOST or (state.phase is JobPhase.RUNNING and not is_held(directory))
     if not orphaned or not _count_recovery(directory):
         return state
-    with contextlib.suppress(MachineError):  # the job stays lost then, and is reported so
+    with contextlib.suppress(MachineError):  # the job then stays lost and is reported as such
         launch(directory, "")
     return get_state(jobs_dir, job_id)
 
@@ -156,7 +156,7 @@ def _end_orphan(directory: Path, job_id: str) -> None:
     if session is None or is_held(directory):
         return
     job = read_order(directory)
-    if job.guest == "lxc":  # in a virtual machine the next supervisor ends it, which reaches the API
+    if job.guest == "lxc":  # in a VM the next supervisor stops it, since that can reach the API
         choose(job.vmid, os.environ, launcher.unsandboxed_runner()).halt(job_id)
     signal_session(session, signal.SIGTERM)
 

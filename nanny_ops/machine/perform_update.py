@@ -71,7 +71,7 @@ def _switch(verb: SwitchUpdate, versions: Versions) -> None:
         raise MachineError("The release to switch to is not installed.")
     state = trial.get_state(versions)
     if state.phase is UpdatePhase.TRIAL and (state.order_id, state.sha256) != (verb.order_id, verb.sha256):
-        raise MachineError("A version is on trial; another one has to wait.")  # or a rollback would be impossible
+        raise MachineError("A version is on trial; wait until the trial ends.")  # or a rollback would be impossible
     if state.phase is not UpdatePhase.TRIAL or state.order_id != verb.order_id:
         trial.install_starter(versions)
         trial.begin(versions, verb, name)

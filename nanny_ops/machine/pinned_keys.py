@@ -26,7 +26,7 @@ class PinnedKeys:
             with self.path.open("rb") as file:
                 keys = msgspec.json.decode(file.read(CAP), type=list[TrustedKey])
             if any(key.key_id != key_id(key.raw) for key in keys):
-                raise ValueError("a key does not fit its name")  # noqa: TRY301  all that is wrong ends in one error
+                raise ValueError("a key does not match its name")  # noqa: TRY301  one error for all invalid content
         except FileNotFoundError:
             return None
         except (OSError, ValueError, ValidationFailed) as error:  # msgspec's errors are ValueErrors

@@ -101,9 +101,11 @@ class PruneRun:
             existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
             item = existing.get(candidate.name)
             if item is None:
-                self._note(candidate, "gone", "It was not there any more.")
+                self._note(candidate, "gone", "It no longer existed.")
             elif not self._is_ours(candidate, item):
-                sentence = f"Neither it nor a record here says that {candidate.operation_id} made it; it is left alone."
+                sentence = (
+                    f"Neither it nor a local record shows that {candidate.operation_id} created it; it was not removed."
+                )
                 self._note(candidate, "refused", sentence)
             else:
                 upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace)
@@ -138,7 +140,7 @@ class PruneRun:
             failed = any(removal.outcome == "failed" for removal in bad)
             nothing = Outcome.AGENT_ERROR if failed else Outcome.REFUSED
             return Outcome.PARTIAL if removed else nothing, f"{count} {reason}"
-        return (Outcome.OK, count) if removed else (Outcome.NOTHING_TO_DO, "None of them was there any more.")
+        return (Outcome.OK, count) if removed else (Outcome.NOTHING_TO_DO, "None of them existed any more.")
 
 
 def _await_idle(pve: PveGuest, pace: Pace) -> None:

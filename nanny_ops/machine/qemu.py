@@ -121,7 +121,7 @@ class Qemu:
         try:
             self.inside.await_ready(READY)
             done = self.inside.sh(container_scripts.PREPARE, place)
-            if problem := self._failure(done, "a private folder could not be made in /var/tmp"):
+            if problem := self._failure(done, "a private folder could not be created in /var/tmp"):
                 return problem
             self.inside.write(f"{place}/script", call.script.read_bytes())
             return self._verify(call)

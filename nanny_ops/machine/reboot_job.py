@@ -36,9 +36,9 @@ START_UP, SHUT_DOWN = 60, 20
 #: Maximum length of the reason shown to logged-in users.
 MAX_WALL_MESSAGE = 200
 STARTS_LATER = "It is started again as soon as that is possible."
-STILL_RUNNING = "It was not ended by force. If it still shuts down, it is started again."
+STILL_RUNNING = "It was not forced off. If it still shuts down, it is started again."
 HOST_INHIBITED = "Something on it may block reboots, such as molly-guard or an inhibitor."
-NOT_SHUT_DOWN = "It has not shut down yet, and is not ended by force."
+NOT_SHUT_DOWN = "It has not shut down yet, and is not forced off."
 Run = Callable[..., ProcessResult]
 Mark = Callable[..., str]
 

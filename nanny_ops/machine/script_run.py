@@ -43,7 +43,7 @@ UNREACHABLE = (
 
 
 #: The reason reported for a script that cannot be stopped because its target does not respond.
-_STOP_REASONS = {Outcome.TIMED_OUT: "The script's time is over", Outcome.CANCELLED: "The order was cancelled"}
+_STOP_REASONS = {Outcome.TIMED_OUT: "The script's time limit was reached", Outcome.CANCELLED: "The order was cancelled"}
 _MAY_CONTINUE = (
     "but the script could not be ended: its target does not answer, for example if a backup has frozen it, "
     "or keeps the script alive. When the target resumes, so does the script, until its own time limit."
@@ -204,7 +204,7 @@ class ScriptRun:
             if standing in (RunState.ENDED, RunState.GONE):
                 return True
             if standing is RunState.UNHEARD:
-                return self.target.explain(done) is not None  # what is stopped or gone runs no script
+                return self.target.explain(done) is not None  # a stopped or missing target runs no script
             self.sleep(HALT_PAUSE)
         return False
 

@@ -70,7 +70,7 @@ def stage(
         raise refusal("The release's version or SHA-256 is malformed.", Outcome.REFUSED)
     with lock_versions(versions):  # a switch in between would leave no way back
         if trial.get_state(versions).phase is UpdatePhase.TRIAL:
-            raise MachineError("A version is on trial; another one has to wait.")
+            raise MachineError("A version is on trial; wait until the trial ends.")
         known = versions.installed().get(order.sha256)
         if known is not None:
             return known
@@ -153,7 +153,7 @@ def _install(
     unpack(work / "archive", tree)
     version = read_manifest((tree / MANIFEST).read_bytes())
     if version != order.version:
-        raise refusal(f"The archive holds version {version}, and {order.version} was ordered.")
+        raise refusal(f"The archive holds version {version}, but {order.version} was ordered.")
     keep = {versions.current, name}
     _check_unused(versions, keep, processes)
     versions.prune(keep)

@@ -63,7 +63,7 @@ class Notice:
         """Record that a script has printed nothing for so long; ``prefix`` is that of its outputs' names."""
         try:
             sentence = write(self.directory, seconds, self.now(), prefix)
-        except OSError as error:  # the script goes on, and so does its supervisor
+        except OSError as error:  # the script and its supervisor continue
             self.log(error)
             sentence = f"The script had printed nothing for {seconds:.0f} s."
         self.notes.append(f"stalled: {sentence}")

@@ -92,7 +92,7 @@ class Supervisor:
             return _result(Verdict(Outcome.CANCELLED, NOTHING_CHANGED))
         job = read_order(self.directory)
         if problem := check_job(job, journal.facts.get("seal", "") if started else self.seal):
-            lost = Verdict(Outcome.UNKNOWN, SCRIPT_LOST)  # and without a good order nothing may be done about it
+            lost = Verdict(Outcome.UNKNOWN, SCRIPT_LOST)  # a job without a valid order must not be touched
             return _result(lost if started else Verdict(problem.outcome, problem.reason))
         with ExitStack() as stack:
             busy = self._lock_target(job, stack, started=started)
@@ -261,7 +261,7 @@ class Supervisor:
         """Record the script's session for a later supervisor."""
         try:
             (self.directory / "session").write_text(mark_session(leader))
-        except OSError as error:  # the script runs by now, and goes on
+        except OSError as error:  # the script is already running and continues
             self._log(error)
 
     def _log(self, error: BaseException) -> None:

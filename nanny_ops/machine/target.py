@@ -165,7 +165,7 @@ class Host:
         return RunState.GONE
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
-        """Return a command that ends at once; see :meth:`standing`."""
+        """Return a command that ends at once; see :meth:`run_state`."""
         del job_id, known
         return ["false"]
 
@@ -289,7 +289,7 @@ class Lxc:
         if word == "torn":
             return self._checksum_problem()
         if word == "interpreter":
-            return Problem(Outcome.INTERPRETER_MISSING, f"Container {self.vmid} lacks what the script's '#!' names.")
+            return Problem(Outcome.INTERPRETER_MISSING, f"Container {self.vmid} lacks the script's '#!' interpreter.")
         return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(more[:64])}.")
 
     def _checksum_problem(self) -> Problem:

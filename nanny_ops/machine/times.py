@@ -76,7 +76,7 @@ def parse(texts: Iterable[str], zone: str = "") -> Times:
 def _zone(name: str) -> ZoneInfo:
     try:
         return ZoneInfo(name)
-    except (OSError, ValueError, KeyError) as error:  # what is not found is a KeyError, a bad name a ValueError
+    except (OSError, ValueError, KeyError) as error:  # an unknown zone raises KeyError, an invalid name ValueError
         raise SettingsError(f"The time zone '{name}' is not known here; is the package tzdata installed?") from error
 
 

@@ -91,6 +91,6 @@ def _key(path: Path, number: int, words: list[str]) -> TrustedKey:
         raise SettingsError(f"{path}, line {number}: not an Ed25519 public key in base64.") from error
     label = words[1].lower() if len(words) > 1 else "offline"
     if label not in ("offline", "control-plane"):
-        raise SettingsError(f"{path}, line {number}: after the key comes 'offline' or 'control-plane'.")
+        raise SettingsError(f"{path}, line {number}: the key must be followed by 'offline' or 'control-plane'.")
     origin: Origin = "control-plane" if label == "control-plane" else "offline"
     return TrustedKey(key_id=key_id(raw), public_key=words[0], origin=origin, how="file")

@@ -24,12 +24,12 @@ class JobPhase(StrEnum):
 
     #: No such directory.
     ABSENT = "absent"
-    #: Written, its supervisor has not begun the script: safe to start again.
+    #: Written, but its supervisor has not started the script: safe to start again.
     READY = "ready"
     RUNNING = "running"
-    #: Its result file is there.
+    #: Its result file exists.
     DONE = "done"
-    #: The script was begun, nothing supervises it, and there is no result: never to be rerun.
+    #: The script was started, but has no supervisor and no result; it must never be rerun.
     LOST = "lost"
 
 
@@ -96,7 +96,7 @@ class ReadProxmox:
     speaks_for: list[str] = field(default_factory=list)
     #: The serial of the last reading that has arrived; 0 asks for everything.
     acknowledged: int = 0
-    #: Seconds after which the reading ends with what it has.
+    #: Seconds after which the reading returns its partial data.
     seconds: float = 90.0
     #: Whether to check the API token's permissions again, and retry everything that was forbidden.
     doubts_rights: bool = False
@@ -189,7 +189,7 @@ class PruneJob:
     job_id: str
     vmid: int
     snapshots: list[Doomed]
-    #: Seconds after which no further removal is begun.
+    #: Seconds after which no further removal is started.
     timeout_seconds: int
     claim: str = ""
     guest: Literal["lxc", "qemu"] = "lxc"

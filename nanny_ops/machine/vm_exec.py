@@ -60,4 +60,4 @@ class VmExec:
         for row in rows:
             if row.get("type") == "qemu" and int(row.get("vmid", 0)) == self.vmid:
                 return Guest(str(row["node"]), "qemu", self.vmid)
-        raise ProxmoxGone(f"Proxmox VE knows no virtual machine {self.vmid}, or its token may not see it.")
+        raise ProxmoxGone(f"Virtual machine {self.vmid} does not exist, or the API token may not see it.")

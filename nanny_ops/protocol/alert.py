@@ -25,7 +25,7 @@ class AlertNotification:
 
 @dataclass(frozen=True, kw_only=True)
 class AlertResult:
-    """What became of an alert; ``reason`` says why it has started no investigation."""
+    """The result of an alert; ``reason`` says why it started no investigation."""
 
     alert: str
     started: bool = False

@@ -9,7 +9,7 @@ ActionKind = Literal["patch_dry_run", "patch_apply", "reboot", "investigation", 
 
 @dataclass(frozen=True, kw_only=True)
 class ToolInfo:
-    """A tool; ``cost`` tells whether it reads the inventory (low), history (medium), or asks a machine (high)."""
+    """A tool; ``cost`` is low if it reads the inventory, medium for history, high if it queries a machine."""
 
     name: str
     purpose: str
@@ -20,7 +20,7 @@ class ToolInfo:
 
 @dataclass(frozen=True, kw_only=True)
 class ToolCall:
-    """A tool with its arguments; ``score`` from 0 to 1 tells how well it fits the question."""
+    """A tool with its arguments; ``score`` from 0 to 1 is its relevance to the question."""
 
     tool: str
     arguments: dict[str, Any] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class Action:
 
 @dataclass(frozen=True, kw_only=True)
 class ActionOutcome:
-    """What became of an action; ``ids`` are those of the orders, rollouts or schedules that it created."""
+    """The outcome of an action; ``ids`` are those of the orders, rollouts or schedules that it created."""
 
     step_id: str
     status: Literal["done", "denied", "failed"]

@@ -128,7 +128,7 @@ class Diagnosis:
     healthy: list[str] = field(default_factory=list)
     #: What could not be checked, each with the reason.
     unchecked: list[str] = field(default_factory=list)
-    #: What the control plane has seen happen to the target and its node lately, newest first.
+    #: Recent events of the target and its node, newest first.
     recent_changes: list[str] = field(default_factory=list)
     #: The limit that ended the investigation early; empty if it is complete.
     partial: str = ""

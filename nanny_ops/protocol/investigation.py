@@ -9,9 +9,9 @@ from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, Scope, StepR
 from nanny_ops.protocol.operation import Claim
 
 Priority = Literal["low", "medium", "high"]
-#: Characters of a question, at least and at most.
+#: Minimum and maximum length of a question.
 MIN_ISSUE, MAX_ISSUE = 10, 2000
-#: Seconds from the start of an investigation to its answer: by default, and at most.
+#: Seconds from the start of an investigation to its answer: default and maximum.
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
 #: The status ``running`` of other orders.
 IN_PROGRESS = "in_progress"
@@ -112,7 +112,7 @@ class ChatCompletion:
 
 @dataclass(frozen=True, kw_only=True)
 class InvestigationStep:
-    """A step of an investigation: what ``provider`` has requested, and what became of it."""
+    """A step of an investigation: what ``provider`` has requested, and its result."""
 
     number: int
     #: ``rules``, or the name of a model.

@@ -53,7 +53,7 @@ class MaintenanceRequest(MaintenanceOptions):
     reboot_timeout_seconds: RebootTimeout = 900
     #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
     service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
-    #: Nothing begins that is expected to end after this time, in ISO 8601.
+    #: Nothing starts that is expected to end after this time, in ISO 8601.
     until: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""
 

@@ -80,7 +80,7 @@ class Notification:
 
 @dataclass(frozen=True, kw_only=True)
 class NotificationDelivery:
-    """What became of a message."""
+    """The delivery status of a message."""
 
     status: DeliveryStatus
     attempts: int

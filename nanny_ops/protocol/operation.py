@@ -113,12 +113,12 @@ class Outcome(StrEnum):
     )
     EXPIRED = (
         "expired",
-        "The agent did not begin it in time.",
+        "The agent did not start it in time.",
         "Check that the agent is online and order again.",
     )
     UNKNOWN = (
         "unknown",
-        "Its end cannot be found, as after a reboot of the node; a late result replaces this.",
+        "Its result is unknown, for example after a reboot of the node; a late result replaces this.",
         "Check the target. If it stays locked, run `nanny-ops patch release ORDER`.",
     )
     REFUSED = (
@@ -218,7 +218,7 @@ class Outcome(StrEnum):
     )
     ROLLED_BACK = (
         "rolled_back",
-        "Probes or a hook failed after a patch, or a new agent was not reached: the old state is back.",
+        "Probes or a hook failed after a patch, or a new agent did not connect; the old state was restored.",
         "Find the cause before you try again.",
     )
 

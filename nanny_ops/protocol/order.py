@@ -9,7 +9,7 @@ from nanny_ops.protocol.operation import Claim
 
 #: Characters of an agent's reason, and of the output that its result carries.
 REASON_CAP, OUTPUT_CAP = 4096, 65536
-#: Seconds that a script may take: by default, and at most.
+#: Seconds that a script may take: default and maximum.
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 600, 24 * 3600
 
 

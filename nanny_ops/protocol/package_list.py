@@ -10,7 +10,7 @@ from nanny_ops.protocol.patch import PackageChange
 OLD_MARKER = "=== JSON Output (for UI parsing) ==="
 #: Maximum number of packages that the control plane accepts.
 MAX_PACKAGES = 50_000
-#: Control characters, which drive terminals, and halves of surrogate pairs.
+#: Control characters and lone surrogates.
 _UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _MAX_LENGTHS = {"name": 255, "version": 255, "old_version": 255, "action": 64, "repository": 255}
 

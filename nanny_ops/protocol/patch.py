@@ -59,7 +59,7 @@ class Difference:
     name: str
     shown: str = ""
     done: str = ""
-    #: another_version, not_shown, not_done, or the reason in :class:`Left`.
+    #: another_version, not_shown, not_done, or the reason in :class:`RemainingPackage`.
     why: str = ""
     reason: str = ""
 

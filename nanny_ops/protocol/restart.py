@@ -6,7 +6,7 @@ from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
-#: Seconds that a restart may take: by default, and at most.
+#: Seconds that a restart may take: default and maximum.
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_@.:\\-]{0,199}")
 _OTHER_UNIT = re.compile(r".*\.(?:target|socket|mount|automount|swap|timer|path|slice|scope|device)")

@@ -114,7 +114,7 @@ class PlannedTarget:
     name: str
     node: str
     services: list[str]
-    #: Null if no dry run has looked at the target.
+    #: Null if no dry run has checked the target.
     packages: list[PlannedPackage] | None
     dry_run_at: str | None
     reboot: Literal["yes", "no", "unknown"]

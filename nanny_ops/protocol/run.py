@@ -88,7 +88,7 @@ class AgentAnswer:
 
 @dataclass(frozen=True, kw_only=True)
 class AgentState:
-    """What a run was asked, the result of each finished step, and what became of its actions."""
+    """What a run was asked, the result of each finished step, and the outcomes of its actions."""
 
     status: RunPhase
     current_sub_agent: str
@@ -128,7 +128,7 @@ class Decision:
 
 @dataclass(frozen=True, kw_only=True)
 class DecisionAnswer:
-    """What became of the decided actions, and which ones still wait."""
+    """The outcomes of the decided actions, and those that are still pending."""
 
     run_id: str
     status: RunPhase

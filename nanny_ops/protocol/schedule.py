@@ -45,7 +45,7 @@ class ScheduleRunRequest:
 
 @dataclass(frozen=True, kw_only=True)
 class ScheduleRun:
-    """What became of an occurrence; ``result`` is the present state or the outcome of the work that it started."""
+    """The outcome of an occurrence; ``result`` is the present state or the outcome of the work that it started."""
 
     id: str
     schedule_id: str

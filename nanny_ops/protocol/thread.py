@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 
 from annotated_types import MaxLen
 
-#: Characters of a title, at most.
+#: Maximum length of a title.
 TITLE_LENGTH = 255
 MessageRole = Literal["user", "assistant"]
 

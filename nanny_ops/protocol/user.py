@@ -87,7 +87,7 @@ class UserName:
 
 @dataclass(frozen=True, kw_only=True)
 class LoginAnswer(SessionTokens):
-    """The tokens of a new session, and whose it is."""
+    """The tokens of a new session, and its user."""
 
     user: UserName
 

@@ -94,7 +94,7 @@ def test_a_database_that_takes_its_time_is_killed_only_by_an_order_that_says_so(
     assert ask(web, tmp_path / "in time").outcome == "ok"
     assert kinds(web, before) == ["vzshutdown", "vzstart"]
     habits.shutdown_seconds = SHUTDOWN + 600
-    assert "not ended by force" in ask(web, tmp_path / "too long").reason
+    assert "not forced off" in ask(web, tmp_path / "too long").reason
     assert runs(web)
     until(lambda: not runs(web))  # it was asked to, and does it in the end
     Starter(tmp_path / "too long" / "starts", api(web)).run()

@@ -127,8 +127,8 @@ def test_a_hook_takes_at_most_two_more(post: Post) -> None:
 @pytest.mark.parametrize(
     ("script", "sha256", "said"),
     [
-        (b"#!/no/such\n", None, "lacks what"),
-        (b"#!/usr/bin/env no-such-program\n", None, "lacks what"),
+        (b"#!/no/such\n", None, "lacks the script's"),
+        (b"#!/usr/bin/env no-such-program\n", None, "lacks the script's"),
         (b"#!/bin/sh\ntouch /tmp/nanny-must-not-run\n", "0" * 64, "not the one that was sent"),
     ],
 )

@@ -42,7 +42,7 @@ class Investigate:
     """Carries out investigations of this host and its guests."""
 
     kind: ClassVar[Kind] = "investigation"
-    #: It is claimed when it starts, and takes none of the places for jobs.
+    #: It is claimed when it starts, and does not count against the limit of jobs.
     acknowledged: ClassVar[bool] = False
 
     def __init__(self, context: Context) -> None:

@@ -88,7 +88,7 @@ class Update:
         if state.phase is UpdatePhase.TRIAL:
             raise MachineError("Another version is on trial.")
         if state.installed.get(record.sha256, "") == self._process.running:
-            return Finding(outcome=Outcome.NOTHING_TO_DO, reason=f"Version {record.version} runs already.")
+            return Finding(outcome=Outcome.NOTHING_TO_DO, reason=f"Version {record.version} is already running.")
         if record.sha256 in state.failed and not record.force:
             sentence = f"Version {record.version} has failed here before; it is tried again only with --force."
             raise Refused(Outcome.REFUSED, sentence)
@@ -139,7 +139,7 @@ class Update:
             if state.phase is UpdatePhase.RETURNED and state.order_id == record.id:
                 return Finding(outcome=Outcome.ROLLED_BACK, reason=state.reason or "The previous version was restored.")
             if state.order_id != record.id:
-                raise Refused(Outcome.UNKNOWN, "Nothing on this machine shows what became of the new version.")
+                raise Refused(Outcome.UNKNOWN, "The result of the new version is not recorded on this machine.")
             if state.current != state.target:
                 await self._machine.do(
                     SwitchUpdate(order_id=record.id, claim=session.order.claim, sha256=record.sha256)
@@ -175,5 +175,5 @@ class Update:
 async def _check_claim(order: Order, session: OrderSession) -> None:
     """Check that an order marked as started was not started by another machine with this identity."""
     if order.state is State.STARTED:
-        raise Refused(Outcome.UNKNOWN, "The switch was begun, and nothing on this machine shows what became of it.")
+        raise Refused(Outcome.UNKNOWN, "The switch was started, but its result is not recorded on this machine.")
     await session.begin()

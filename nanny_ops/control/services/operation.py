@@ -175,7 +175,7 @@ def expire(tx: Tx, operation: Operation, now: datetime) -> Operation:
         return move(tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=reason)
     reason = {
         Status.PENDING: "The agent did not fetch it in time.",
-        Status.DELIVERED: "The agent did not begin it in time.",
+        Status.DELIVERED: "The agent did not start it in time.",
     }.get(Status(operation.status), "The agent did not report its end in time; a late result is still accepted.")
     if operation.kind == "patch" and operation.started_at is not None:
         # There may be a last line without a newline, such as a prompt.

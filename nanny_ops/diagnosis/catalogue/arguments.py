@@ -10,7 +10,7 @@ from nanny_ops.diagnosis.catalogue.lexer import Word
 from nanny_ops.diagnosis.catalogue.value_types import PATH_TYPES, TYPES, match_type
 from nanny_ops.errors import CommandRefused
 
-#: Types that are checked further, which needs the value as a word of its own.
+#: Types with further checks, which need the value as a separate word.
 _SEPARATE = PATH_TYPES | {"VMID", "HOST", "ENDPOINT", "DOMAIN"}
 _RECURSIVE = frozenset({"-r", "-R", "--recursive"})
 

@@ -1,4 +1,4 @@
-"""Commands that are no programs, such as ``sql``: each stands for a fixed script that takes its operands."""
+"""Built-in commands such as ``sql``: each expands to a fixed script that takes its operands."""
 
 from collections.abc import Sequence
 

@@ -16,7 +16,7 @@ from nanny_ops.protocol.diagnosis import Scope
 #: Prefixes without effect: commands run as root in the C locale, and are timed.
 _IGNORED = frozenset({"sudo", "time", "LC_ALL=C", "LANG=C"})
 _SYNONYMS = {"egrep": "grep -E", "fgrep": "grep -F", "less": "cat", "more": "cat", "gawk": "awk", "ping6": "ping -6"}
-#: The nearest permitted program for some that are not.
+#: Suggested alternatives for some programs that are not permitted.
 _INSTEAD = {
     **dict.fromkeys(("psql", "mysql", "mariadb"), "sql"),
     **dict.fromkeys(("htop", "atop"), "top"),

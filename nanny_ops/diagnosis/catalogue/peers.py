@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.catalogue.pipeline import Pipeline
 
-#: Commands whose output :func:`read_peers` takes. Logs are no source, since anybody can write a name into one.
+#: Commands whose output :func:`read_peers` parses. Logs are not used, since anybody can write a name into one.
 SOURCES = (
     (
         "grep -hs '^[^#]' /etc/resolv.conf /run/systemd/resolve/resolv.conf /etc/hosts /proc/mounts /etc/fstab"
@@ -41,7 +41,7 @@ class Peers:
 
     hosts: frozenset[str] = frozenset()
     domains: tuple[str, ...] = ()
-    #: Those of ``hosts`` that only a socket names. Anybody can connect to a server, so they are sent no chosen text.
+    #: The ``hosts`` known only from a socket. Anybody can connect to a server, so they are sent no caller-chosen text.
     unconfigured: frozenset[str] = frozenset()
 
     def refusal(self, pipeline: Pipeline) -> str:

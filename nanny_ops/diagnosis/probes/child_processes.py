@@ -1,4 +1,4 @@
-"""Processes that spend the processor on children which end too soon to be seen."""
+"""Processes whose short-lived children use the CPU but exit too soon to be seen."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ _OWN = ("nanny", "qemu-ga")
 
 @dataclass(kw_only=True)
 class Spawner:
-    """A process whose children end; ``faults_per_cpu_second`` is high if they do little more than start."""
+    """A process whose children exit; ``faults_per_cpu_second`` is high if they do little more than start."""
 
     process: str
     name: str
@@ -32,7 +32,7 @@ class Spawner:
 
 
 def spawners(survey: Survey) -> Iterator[Spawner]:
-    """Measure in two intervals, since a single child that ends adds its whole life to its parent's counters."""
+    """Measure in two intervals, since an exiting child adds its whole CPU time to its parent's counters at once."""
     pairs = [pair for pair in lasting(survey) if pair[1].pid > 1 and not any(own in pair[1].command for own in _OWN)]
     rates = {new: ratio(new.child_cpu - old.child_cpu, new.read_at - old.read_at) for old, new in pairs}
     parents = sorted((process for process in rates if rates[process] >= NOTABLE), key=lambda p: -rates[p])[:3]

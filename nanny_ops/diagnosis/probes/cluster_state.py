@@ -61,7 +61,7 @@ class PreviousBoot:
 
 @dataclass(kw_only=True)
 class Clock:
-    """The clock's distance from a ``reference``: its time source, or the node."""
+    """The clock's offset from a ``reference``: its time source, or the node."""
 
     reference: str
     offset: Seconds | None = None
@@ -85,7 +85,7 @@ def quorum(survey: Survey) -> Iterator[Quorum]:
 
 
 def corosync(survey: Survey) -> Iterator[Corosync]:
-    """Count corosync's complaints, if it logged anything."""
+    """Count corosync's logged errors, if it logged anything."""
     output = survey.run(f"{JOURNAL} -t corosync --since=-1h -n 400 | cut -c 1-150")
     if not output.missing and output.require(any_status=True).findall(r"^\d+\.\d+ "):
         losses = Counter(output.findall(r"host: (\d+) link: (\d+) is down")).most_common(1)
@@ -125,7 +125,7 @@ def _loopback_name(survey: Survey) -> str:
 
 
 def previous_boot(survey: Survey) -> Iterator[PreviousBoot]:
-    """Measure whether the machine was shut down in order."""
+    """Measure whether the machine was shut down cleanly."""
     lines = journal_lines(survey.run(f"{JOURNAL} -b -1 -n 80 | cut -c 1-300"), now(survey))
     if not lines:
         raise Unchecked("there is no journal of the previous boot")
@@ -145,7 +145,7 @@ def clock(survey: Survey) -> Iterator[Clock]:
     """Measure the clock by chrony or systemd; a virtual machine's is also compared with its node's."""
     chrony = survey.run("chronyc tracking")
     if survey.scope.type == "vm":
-        # The node reads its clock before and after the guest does, so slow commands cannot pass for an offset.
+        # The node reads its clock before and after the guest does, so slow commands do not look like an offset.
         before = now(survey, "node")
         own = int(survey.run("date +%s").require().text)
         after = int(survey.run("date +%s", "node").require().text)

@@ -49,7 +49,7 @@ class BusyProcess:
     sleep_rate: float
     #: Processors that all processes of the target keep busy.
     target_cpu: float
-    #: What suggests that it hides: its name, the place of its program, or its arguments.
+    #: Evidence that it is disguised: its name, the location of its program, or its arguments.
     disguise: str
     #: An error that fills its log.
     error: str
@@ -92,7 +92,7 @@ def cpu(survey: Survey) -> Iterator[Cpu]:
 
 
 def busy_processes(survey: Survey) -> Iterator[BusyProcess]:
-    """Measure the processes that want a processor at least half of the time."""
+    """Measure the processes that are runnable at least half of the time."""
     busy = [activity for activity in active(survey) if activity.runnable >= 0.5]
     writers = [activity.process.pid for activity in busy if activity.written]
     files = {pid: survey.run(f"ls -l /proc/{pid}/fd | tail -n 200") for pid in writers}

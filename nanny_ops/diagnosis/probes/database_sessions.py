@@ -106,7 +106,7 @@ def _client(row: dict[str, Any]) -> str:
 
 
 def _postgres_by_titles(backends: list[Process]) -> Database:
-    """Read what the process titles show of a server that does not let us in."""
+    """Read the process titles of a server that refuses the connection."""
     clients = Counter(filter(None, (extract(r": (\S+ \S+) (?:\[local\]|\S+\(\d+\))", p.command) for p in backends)))
     idle = [process for process in backends if process.command.endswith("idle in transaction")]
     return Database(

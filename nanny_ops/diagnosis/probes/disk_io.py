@@ -12,14 +12,14 @@ from nanny_ops.diagnosis.sources.process_table import guest_of, lasting, owns_ke
 from nanny_ops.diagnosis.sources.proxmox_api import running_tasks
 from nanny_ops.diagnosis.survey import Survey, optional
 
-#: Bytes a second below which a process or guest is not named as the source of the load.
+#: Bytes per second below which a process or guest is not named as the source of the load.
 NOTABLE_RATE = 64 * 1024
 _COPYING_TASKS = ("dump", "restore", "migrate", "move", "clone", "imgcopy")
 
 
 @dataclass(kw_only=True)
 class DiskIo:
-    """The target's waiting for I/O, with the slowest busy device; ``rate`` is what ``source`` transfers a second."""
+    """The target's I/O wait, with the slowest busy device; ``rate`` is what ``source`` transfers per second."""
 
     pressure: Share | None
     waiting_programs: int

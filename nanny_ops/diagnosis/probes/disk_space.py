@@ -1,4 +1,4 @@
-"""Space and inodes of file systems, and what takes them."""
+"""Space and inodes of file systems, and what uses them."""
 
 import re
 import shlex
@@ -15,7 +15,7 @@ from nanny_ops.diagnosis.sources.proxmox_api import storages
 from nanny_ops.diagnosis.sources.recent_logs import logged, path_in
 from nanny_ops.diagnosis.survey import Output, Pending, Survey, optional
 
-#: From this share on, a file system is searched for what fills it.
+#: Usage from which a file system is searched for what fills it.
 CROWDED = 0.85
 MAX_SEARCHED = 4
 MAX_DELETED = 120
@@ -24,7 +24,7 @@ FILES_PER_COMMAND = 30
 
 @dataclass(kw_only=True)
 class DiskSpace:
-    """A writable file system; what takes its space is only measured when it is nearly full."""
+    """A writable file system; what uses its space is only measured when it is nearly full."""
 
     mount: str
     size: Bytes
@@ -100,7 +100,7 @@ def _find_error(survey: Survey, space: DiskSpace) -> None:
 
 
 def _find_largest(survey: Survey, space: DiskSpace) -> None:
-    """Follow the largest entry down the tree while it has a good part of its directory."""
+    """Follow the largest entry down the tree while it makes up a large part of its directory."""
     output = survey.run(f"du -a -x -k {shlex.quote(space.mount)} | sort -r -n | head -n 80")
     sizes = {path: int(size) * 1024 for size, path in output.findall(r"^(\d+)\t(/.*)$")}
     if not sizes:
@@ -125,7 +125,7 @@ def _find_largest(survey: Survey, space: DiskSpace) -> None:
 
 
 def _find_storage(survey: Survey, space: DiskSpace) -> None:
-    """Check whether the data lies in a storage, or in a directory where another file system belongs."""
+    """Check whether the data is in a storage, or in a directory where another file system should be mounted."""
     expected = [*fstab(survey), *re.findall(r"^/mnt/pve/[^/]+", space.largest)]
     for storage in (optional(storages, survey) or []) if survey.scope.type == "node" else []:
         if (path := storage.get("path")) and is_below(space.largest, path):

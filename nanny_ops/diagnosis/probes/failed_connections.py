@@ -16,7 +16,7 @@ from nanny_ops.diagnosis.survey import Survey, optional, shared
 MAX_PEERS = 4
 #: Name servers have their own probe.
 DNS = 53
-#: Seconds for which a logged failure counts; a remote server may be back without a trace in the sockets.
+#: Seconds for which a logged failure counts; a remote server may recover without a trace in the sockets.
 LOCAL_AGE, REMOTE_AGE = 600, 120
 _FAILED = "refused|timed out|no route to host|connect.*(fail|time ?out|no such file)|(fail|could ?n.t|unable).*connect"
 #: A host and a port as nginx, libpq, curl, Go, Java, Node.js and Python write them; not a source file and a line.
@@ -24,7 +24,7 @@ _ENDPOINT = re.compile(
     r"(?i)(?:(?<![\w.])|(?=\[))(\d+(?:\.\d+){3}|\[[0-9a-f:.]+\]|[a-z][\w.-]*)(?<!\.py)(?<!\.go)(?<!\.js)(?<!\.rb)(?<!\.c)"
     r"""(?<!\.java)(?<!\.php)["')]*(?::|,? port[ =]|(?<='), )(\d{2,5})\b(?!:\d)"""
 )
-#: Parts of a line that are about a visitor or the time.
+#: Parts of a line that name a client or the time.
 _NOT_THE_SERVER = re.compile(r'client:? \S+|(?:request|host|referrer): "[^"]*"|from \S+( port \d+)?|\d\d:\d\d:\d\d')
 
 

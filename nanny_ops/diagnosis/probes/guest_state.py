@@ -158,7 +158,7 @@ def _lock_now(survey: Survey, row: api.Row) -> str:
 
 
 def failed_tasks(survey: Survey) -> Iterator[FailedTask]:
-    """Measure the failures of the last week that no later task of the same kind has made good."""
+    """Measure the failures of the last week after which no task of the same kind has succeeded."""
     latest: dict[tuple[str, str], api.Row] = {}
     for task in api.tasks(survey):
         guest = str(task.get("id") or "")
@@ -169,7 +169,7 @@ def failed_tasks(survey: Survey) -> Iterator[FailedTask]:
         api.pvesh(survey, shlex.quote(f"{api.NODE}/tasks/{task['upid']}/log") + " --limit 500") for _, task in failed
     ]
     for ((kind, guest), task), log in zip(failed, logs, strict=True):
-        # Line by line, so that a log that was cut off is still of use.
+        # Line by line, so that a truncated log is still usable.
         text = "\n".join(json.loads(line) for line in re.findall(r'"t" ?: ?("(?:[^"\\]|\\.)*")', log.result.output))
         in_job = re.search(r"Backup of VM (\d+) failed - (.*)", text)
         yield FailedTask(

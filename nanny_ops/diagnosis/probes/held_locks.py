@@ -1,4 +1,4 @@
-"""File locks that other programs give up on; they leave no waiter in the kernel's list."""
+"""File locks that make other programs fail; those leave no waiter in the kernel's list."""
 
 import re
 from collections.abc import Iterator

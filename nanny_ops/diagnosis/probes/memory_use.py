@@ -18,7 +18,7 @@ _LIMITS = ("memory.max", "memory.limit_in_bytes")
 
 @dataclass(kw_only=True)
 class Memory:
-    """The target's memory; ``used`` leaves out caches that the kernel can reclaim, rates are pages a second."""
+    """The target's memory; ``used`` leaves out caches that the kernel can reclaim, rates are pages per second."""
 
     total: Bytes
     used: Share
@@ -157,7 +157,7 @@ def _counted_kills(survey: Survey) -> Iterator[OomKill]:
     readings = groups.events(survey)
     counts = {path: numbers(text).get("oom_kill", 0) for path, text in readings.after.items()}
     paths = [path for path, kills in counts.items() if kills and groups.in_scope(survey, groups.group_of(path))]
-    # Version 2 adds a kill to all groups above the victim's; the deepest with a limit is to blame.
+    # Version 2 adds a kill to all groups above the victim's; the deepest one with a limit is the cause.
     outputs = {path: groups.settings(survey, path, _LIMITS) for path in sorted(paths, key=len, reverse=True)[:6]}
     limits = {path: groups.limit_in(groups.by_name(output.files()), *_LIMITS) for path, output in outputs.items()}
     uptime = guest_status(survey).get("uptime") or (optional(kernel_uptime, survey) or 0.0)

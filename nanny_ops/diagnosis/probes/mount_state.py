@@ -1,4 +1,4 @@
-"""Mounts that hang, are missing, refuse writes or belong to nobody."""
+"""Mounts that hang, are missing, are read-only or have an unmapped owner."""
 
 import re
 import shlex
@@ -53,7 +53,7 @@ class Access:
 def mount_state(survey: Survey) -> Iterator[MountState]:
     """Measure each mount, and each entry of fstab that is not mounted."""
     queries = statfs(survey)
-    # If no mount answers, it is the way into the machine that is slow.
+    # If no mount responds, the access to the machine itself is slow.
     reachable = any(output.ok for _, output in queries)
     for mount, output in queries:
         if output.ran or (output.timed_out and reachable):
@@ -109,7 +109,7 @@ def access(survey: Survey) -> Iterator[Access]:
     shares = [mount.path for mount in mounts(survey) if root_id and not mount.read_only]
     named = re.findall(r"(?<!\S)/[\w./-]*\w", survey.question) if root_id else []
     paths = list(dict.fromkeys([*list(denied)[:MAX_PATHS], *named[:2], *shares[: 2 * MAX_PATHS]]))
-    # A file that could not be created does not exist: its directory decides.
+    # A file that could not be created does not exist, so its directory is checked.
     outputs = [survey.run(f"stat -L -c '%u %g %a %n' {shlex.join([p, p.rpartition('/')[0] or '/'])}") for p in paths]
     errors: dict[tuple[str, str, str, str], list[str]] = {}
     for path, output in zip(paths, outputs, strict=True):

@@ -1,4 +1,4 @@
-"""Name servers and search domains, each queried by itself."""
+"""Name servers and search domains, each queried separately."""
 
 import re
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from nanny_ops.diagnosis.sources.socket_table import interface_to, is_loopback
 from nanny_ops.diagnosis.survey import Output, Survey, Unchecked
 
 NAME = "example.com"
-#: The C library uses no more.
+#: The C library uses at most this many.
 MAX_SERVERS = 3
 MAX_DOMAINS = 6
 _ANSWERS = {"NOERROR", "NXDOMAIN"}
@@ -33,7 +33,7 @@ class Resolver:
     dead_domains: str = ""
     drops_aaaa: bool = False
     options: str = ""
-    #: Of the fastest answer of the working server.
+    #: The latency of the working server's fastest answer.
     latency: Seconds | None = None
     blocking_rule: str = ""
     #: The hosts line of nsswitch.conf if it leaves out DNS.
@@ -93,7 +93,7 @@ def resolver(survey: Survey) -> Iterator[Resolver]:
 
 
 def _latency(outputs: list[Output]) -> float | None:
-    """Return the shorter of two times, since a name that is not cached takes long once."""
+    """Return the shorter of two times, since the first lookup of an uncached name is slow."""
     times = [extract(r"Query time: (\d+) msec", output.text) for output in outputs]
     return min(map(int, times)) / 1000 if all(times) else None
 

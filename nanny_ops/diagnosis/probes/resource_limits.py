@@ -134,7 +134,7 @@ def _share_used(survey: Survey, unit: str, path: str, quota: re.Match[str] | Non
 
 
 def memory_stalls(survey: Survey) -> Iterator[MemoryStall]:
-    """Measure services, which can starve below their own limit while the machine has memory to spare."""
+    """Measure services, which can stall at their own limit while the machine has free memory."""
     readings = groups.events(survey)
     for path in readings.after:
         unit = groups.describe(survey, groups.group_of(path))[1]

@@ -29,7 +29,7 @@ class FailedRequirement:
 
 
 def unused_services(survey: Survey) -> Iterator[UnusedService]:
-    """Measure unit files, since systemd does not load a service that nothing wants."""
+    """Measure unit files, since systemd does not load a service that no unit requires."""
     if not (loaded := units(survey)):
         return
     files = survey.run("systemctl list-unit-files --type=service --no-legend").findall(r"^(\S+\.service) +(\w+)")
@@ -42,7 +42,7 @@ def unused_services(survey: Survey) -> Iterator[UnusedService]:
 
 
 def failed_requirements(survey: Survey) -> Iterator[FailedRequirement]:
-    """Measure the services whose last start was given up for a dependency."""
+    """Measure the services whose last start failed because of a dependency."""
     for name in (unit["Id"] for unit in suspects(survey) if unit["ActiveState"] == "inactive"):
         if any(line.text.startswith("Dependency failed") for line in unit_lines(survey, name)[-2:]):
             required = survey.run(f"systemctl show {shlex.quote(name)} -p Requires,Requisite,BindsTo --value")

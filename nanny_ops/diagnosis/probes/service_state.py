@@ -59,14 +59,14 @@ class PortConflict:
 
 
 def _keeps_failing(failures: list[float]) -> bool:
-    """Return whether failures of these ages go on; a service that only needed several attempts to start is well."""
+    """Return whether failures of these ages continue; a service that only needed several starts is healthy."""
     recent = sorted(age for age in failures if age < 600)
     gaps = [older - newer for newer, older in itertools.pairwise(recent)]
     return bool(gaps) and (max(gaps) > START_SECONDS or recent[0] <= 2 * max(gaps) + 2)
 
 
 def _was_interrupted(survey: Survey, changed: float, lines: list[LogLine]) -> bool:
-    """Tell a service that has gone from one that does its work at boot and ends."""
+    """Distinguish a service that has stopped from one that does its work at boot and exits."""
     init = processes(survey).get(1)
     late = init is not None and changed - init.started > BOOT_SECONDS
     return late or any(line.source == "systemd" and line.text.startswith("Stopped ") for line in lines[-3:])

@@ -1,4 +1,4 @@
-"""Processes that do not move: blocked in the kernel, stopped, waiting for a file lock, or never reaped."""
+"""Stuck processes: blocked in the kernel, stopped, waiting for a file lock, or never reaped."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ MAX_WATCHED = 20
 
 @dataclass(kw_only=True)
 class StuckTasks:
-    """Processes in one ``state``: blocked, stopped, locked or zombie; for the last two ``process`` is to blame."""
+    """Processes in one ``state``: blocked, stopped, locked or zombie; for the last two ``process`` is the cause."""
 
     state: str
     count: int

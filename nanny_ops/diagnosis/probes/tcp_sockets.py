@@ -20,7 +20,7 @@ _WEB_PORTS = {80, 443}
 
 @dataclass(kw_only=True)
 class Listener:
-    """A TCP port; ``selected`` ones are those that the question names, or else those that look meant for others."""
+    """A TCP port; ``selected`` ones are those that the question names, or else those that look public."""
 
     port: int
     listening: bool = True

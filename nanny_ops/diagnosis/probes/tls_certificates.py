@@ -58,7 +58,7 @@ class CertificateName:
 
 
 def certificate_names(survey: Survey) -> Iterator[CertificateName]:
-    """Ask the target's own ports for each name, as a browser would."""
+    """Request each name from the target's own ports, as a browser would."""
     sockets = {socket.port: socket for socket in listening(survey) if socket.port in _TLS_PORTS | named_ports(survey)}
     wanted = [name for name in _HOST_NAME.findall(survey.question) if not _FILE_NAME.search(name)][:2]
     outputs = {
@@ -81,7 +81,7 @@ def _names(output: Output) -> list[str]:
 
 
 def certificates(survey: Survey) -> Iterator[Certificate]:
-    """Measure what is served; files count by themselves only if nothing is."""
+    """Measure the served certificates; files alone count only if none is served."""
     requested = survey.mentions(_WORDS) > 0
     candidates = {socket.port: socket for socket in listening(survey) if socket.port not in _PLAIN_PORTS}
     sockets = {port: s for port, s in candidates.items() if requested or port in _TLS_PORTS or _suggests_tls(survey, s)}

@@ -22,7 +22,7 @@ class Activity:
     """What a process did; rates are per second, and None where its I/O counters cannot be read."""
 
     process: Process
-    #: Processors' worth of time that it got.
+    #: The number of CPUs that it used, on average.
     cpu: float
     #: Share of the time in which its main thread ran or waited for a processor.
     runnable: float
@@ -42,7 +42,7 @@ def machine(survey: Survey) -> Interval:
 
 
 def cpu_rate(old: Process, new: Process) -> float:
-    """Return the processors' worth of time that a process used between its readings."""
+    """Return the average number of CPUs that a process used between its readings."""
     return ratio(new.cpu - old.cpu, new.read_at - old.read_at)
 
 
@@ -50,7 +50,7 @@ def cpu_rate(old: Process, new: Process) -> float:
 def active(survey: Survey) -> list[Activity]:
     """Return the processes that used a processor, waited for a disk or grew, busiest first. Raises Unchecked."""
     pairs = [(old, new) for old, new in lasting(survey) if not new.kernel and "nanny-agent" not in new.command]
-    # On a crowded machine a process can want a processor all the time and hardly get one.
+    # On an overloaded machine a process can be runnable all the time and hardly run.
     busy = [(old, new) for old, new in pairs if cpu_rate(old, new) >= 0.01 or old.state == new.state == "R"]
     busy.sort(key=lambda pair: -cpu_rate(*pair))
     waiting = [(old, new) for old, new in pairs if "D" in old.state + new.state]

@@ -70,7 +70,7 @@ def in_scope(survey: Survey, group: str) -> bool:
 
 
 def describe(survey: Survey, group: str) -> tuple[str, str]:
-    """Return how an answer names a group, and its service in the target if it is one."""
+    """Return a group's display name, and its service in the target if it is one."""
     if survey.scope.type == "container":
         unit = extract(r"/lxc[./].*/([^/]+\.service)", group)
         return unit or f"container {survey.scope.vmid}", unit

@@ -45,7 +45,7 @@ class Interval:
     seconds: float
 
     def rate(self, path: str, counter: str) -> float:
-        """Return a counter's increase a second; one that is absent counts as zero."""
+        """Return a counter's increase per second; a missing one counts as zero."""
         first, second = (numbers(files.get(path, "")).get(counter, 0) for files in (self.before, self.after))
         return max(0, second - first) / self.seconds
 

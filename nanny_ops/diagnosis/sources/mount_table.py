@@ -1,4 +1,4 @@
-"""Read the mounts, and query each by itself, since one that hangs would hang df."""
+"""Read the mounts, and query each separately, since a hung one would hang df."""
 
 import re
 import shlex
@@ -31,7 +31,7 @@ class Mount:
 
     @property
     def remote(self) -> bool:
-        """Return whether a server or a program answers for it."""
+        """Return whether it is served by a remote server or a user-space program."""
         return self.type.startswith(("nfs", "cifs", "smb", "ceph", "fuse", "9p", "glusterfs", "virtiofs"))
 
     @property

@@ -8,7 +8,7 @@ from posixpath import basename
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.survey import Output, Pending, Survey, Unchecked, optional, shared
 
-#: Clock ticks a second, as /proc reports them.
+#: Clock ticks per second, as /proc reports them.
 TICKS = 100
 ALL = "/proc/[0-9]*"
 KERNEL_THREAD = 0x200000
@@ -57,7 +57,7 @@ class Process:
 
     @property
     def label(self) -> str:
-        """Return how an answer names it."""
+        """Return its display name."""
         guest = guest_of(self.group)
         details = [f"PID {self.pid}", self.unit, guest and f"guest {guest}"]
         return f"{self.program} ({', '.join(filter(None, details))})"

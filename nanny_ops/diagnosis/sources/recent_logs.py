@@ -97,7 +97,7 @@ def last_logged(survey: Survey, expression: str) -> str:
 
 
 def path_in(text: str) -> str:
-    """Return the last absolute path in a message; an earlier one is usually the program that complains."""
+    """Return the last absolute path in a message; an earlier one is usually the program that logged it."""
     return extract(r"""^.*(?:^|[\s"'`(=\u2018])(/[\w.@+/-]*\w)""", re.split(r", client: | at /\S+ line \d", text)[0])
 
 

@@ -9,7 +9,7 @@ from nanny_ops.diagnosis.survey import Output, Survey, shared
 
 Unit = dict[str, str]
 MAX_SUSPECTS = 8
-#: What systemd says about every failure; the reason is in another line.
+#: systemd's generic failure messages; the reason is in another line.
 _GENERIC = re.compile(r"Failed to start|Failed with result|process exited|^(Start|Stopp)(ing|ed) ")
 #: Units that fail in most containers or on most hardware without consequence.
 _INCIDENTAL = re.compile(

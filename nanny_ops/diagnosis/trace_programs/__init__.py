@@ -14,7 +14,7 @@ class BuiltIn:
     #: What it counts, in the plural.
     events: str
     keys: tuple[str, ...]
-    #: A pattern for the tracepoints, kernel functions and BCC tools that it stands in for.
+    #: A pattern for the tracepoints, kernel functions and BCC tools that it replaces.
     replaces: str
     timed: bool = True
     #: The column for events that began and did not succeed.

@@ -25,7 +25,7 @@ from nanny_ops.lab.pve.state.task import Clock, Tasks
 
 JSON, EXTJS = "/api2/json", "/api2/extjs"
 METHODS = frozenset({"GET", "POST", "PUT", "DELETE"})
-#: What the rows of a directory of the API call their child.
+#: The keys by which the API's directory listings name their children.
 INDEX_KEYS = frozenset({"id", "method", "name", "subdir"})
 #: Calls that anyone may make.
 WORLD = {"user": "world"}
@@ -128,7 +128,7 @@ class Api:
             raise Refusal(595, reason, delay=seconds)
 
     def _index(self, described: Described) -> "Handler":
-        """Return what answers a directory of the API with its children. Raises Refusal 501 where there is no call."""
+        """Return the handler that lists an API directory. Raises Refusal 501 if there is no such call."""
         children = self.table.children(described.path)
         if described.method != "GET" or described.link not in INDEX_KEYS or not children:
             raise not_implemented(described.method, described.path)

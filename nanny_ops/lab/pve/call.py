@@ -63,7 +63,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Body:
-    """An answer with more than ``data`` in its body, such as ``total`` beside a page of rows."""
+    """A response with more than ``data`` in its body, such as ``total`` beside a page of rows."""
 
     data: Any
     beside: dict[str, Any] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class Body:
 
 @dataclass(frozen=True)
 class Raw:
-    """An answer that is no JSON of the API at all: bytes, with their type and further headers."""
+    """A response that is not JSON: bytes, with their type and further headers."""
 
     content: bytes
     content_type: str

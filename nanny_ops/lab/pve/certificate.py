@@ -75,12 +75,12 @@ class Authority:
         return self._keep(node, OWN, _sign(self._root, known, OU="PVE Cluster Node", O="Proxmox Virtual Environment"))
 
     def upload(self, node: str, *names: str) -> tuple[ssl.SSLContext, bytes]:
-        """Do the same with a certificate by another CA for ``names`` alone, as by ACME, followed by its issuer."""
+        """Like :meth:`issue`, with a certificate from another CA for only ``names``, as by ACME, and its issuer."""
         issuer = _make_ca("Some public CA")
         return self._keep(node, CUSTOM, _sign(issuer, names), issuer.pem)
 
     def shown(self, node: str) -> str:
-        """Return the name, without its ending, of the files that a node's server shows: the uploaded ones if there."""
+        """Return the base name of the certificate files that a node serves: the uploaded ones if they exist."""
         return CUSTOM if (self.directory / "nodes" / node / f"{CUSTOM}.pem").exists() else OWN
 
     def load(self, context: ssl.SSLContext, node: str) -> None:

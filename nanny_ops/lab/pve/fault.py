@@ -80,7 +80,7 @@ class Faults:
 
 @dataclass(frozen=True)
 class Refuse:
-    """Answer with an error instead of doing what was asked; ``delay`` in seconds."""
+    """Return an error instead of doing what was asked; ``delay`` in seconds."""
 
     status: int
     reason: str
@@ -100,7 +100,7 @@ class Slow:
     seconds: float
 
     def __call__(self, reply: Reply) -> Reply:
-        """Return the same, later."""
+        """Return the response with a delay."""
         return replace(reply, delay=reply.delay + self.seconds)
 
 

@@ -82,7 +82,7 @@ class Manager:
         return bool(target)
 
     def _execute(self, resource: HaResource, guest: Guest) -> str:
-        """Do what belongs to a resource's state and return the state after it."""
+        """Act on a resource's state and return its next state."""
         running = self.api.cluster.power.read(guest).running
         if resource.state == "started" and not running:
             self._task(guest, "start", partial(power.start_checked, self.api, guest))

@@ -12,7 +12,7 @@ class Refusal(Exception):
     def __init__(
         self, status: int, text: str, *, errors: Mapping[str, str] | None = None, delay: float | bool = False
     ) -> None:
-        """Take the status, the sentence, wrong parameters by name, and whether the answer is held back.
+        """Store the status, the message, wrong parameters by name, and whether the answer is held back.
 
         ``delay`` is True for a 401, which is held back by what the lab is set to, or a number of seconds.
         """
@@ -36,7 +36,7 @@ class Unreadable(Refusal):
     """A request that did not get as far as the API: the body is plain text, ``body``."""
 
     def __init__(self, status: int, text: str, body: str) -> None:
-        """Take the status, the sentence and the body."""
+        """Store the status, the message and the body."""
         super().__init__(status, text)
         self.body = body
 
@@ -54,7 +54,7 @@ class PasswordWrong(Refusal):
 
 
 def invalid_parameters(errors: Mapping[str, str]) -> Refusal:
-    """Return the refusal of parameters, each with its own sentence."""
+    """Return the refusal of parameters, each with its own message."""
     return Refusal(400, "Parameter verification failed.", errors=errors)
 
 

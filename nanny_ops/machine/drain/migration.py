@@ -14,7 +14,7 @@ from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.row import Row, Rows
 from nanny_ops.protocol.drain import MAX_TIMEOUT
 
-#: Seconds for a guest to start, and for its lock to go, such as that of a backup.
+#: Seconds for a guest to start, and for a lock, such as a backup's, to be released.
 START, LOCK_WAIT = 240.0, 900.0
 
 
@@ -57,7 +57,7 @@ class Migrator:
         with self._one_container if guest.kind == "lxc" else nullcontext():
             try:
                 if due and self.stopped():
-                    raise ProxmoxError("Its migration was not begun.")
+                    raise ProxmoxError("Its migration was not started.")
                 if due:
                     self.ledger.add(*([entry] if running else []))
                     self._migrate(guest, target, running=running, managed=ha.manages(status))
@@ -79,7 +79,7 @@ class Migrator:
 
     def _migrate(self, guest: Guest, target: str, *, running: bool, managed: bool) -> None:
         options = {"online": 1, "with-local-disks": 1} if guest.kind == "qemu" else {"restart": 1}
-        # Killing pvesh would break the migration off, so the deadline only keeps further ones from beginning.
+        # Killing pvesh would abort the migration, so the deadline only prevents further ones from starting.
         problem = self._run_task(f"{guest.path}/migrate", MAX_TIMEOUT, target=target, **(options if running else {}))
         if managed and not problem:
             self.cluster.wait(lambda: self._ha_busy(guest.vmid) or self.find(guest.vmid) != guest, ha.ROUNDS)

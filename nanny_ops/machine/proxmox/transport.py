@@ -241,7 +241,7 @@ def gather(
         wait(futures.values(), timeout=max(0.0, until - tick()))
         results: dict[Key, Any] = {}
         for key, future in futures.items():
-            error = future.exception() if future.done() else ProxmoxUnreachable("The time of the cycle was over.")
+            error = future.exception() if future.done() else ProxmoxUnreachable("The cycle's time limit was reached.")
             if error is not None and not isinstance(error, ProxmoxError):
                 raise error
             results[key] = future.result() if error is None else error

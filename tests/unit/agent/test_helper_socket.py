@@ -77,5 +77,5 @@ def test_a_helper_that_is_away_is_named(path: Path) -> None:
 
 
 def test_an_answer_that_is_too_large_is_not_read(path: Path) -> None:
-    with pytest.raises(MachineError, match="too many"):
+    with pytest.raises(MachineError, match="too large"):
         Story(path, HEAD.pack(ANSWER_CAP + 1)).play()

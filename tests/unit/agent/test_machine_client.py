@@ -123,6 +123,6 @@ def test_a_job_begun_before_there_was_a_helper_is_seen_to_its_end(tmp_path: Path
     assert asyncio.run(split.do(GetJob(job_id="a"))).phase is JobPhase.RUNNING
     asyncio.run(split.do(CancelJob(job_id="a")))
     assert done == ["GetJob", "GetJob", "GetJob", "CancelJob"]
-    with pytest.raises(MachineError, match="begun without the helper"):
+    with pytest.raises(MachineError, match="started without the helper"):
         asyncio.run(split.do(GetJob(job_id="closed")))
     split.close()

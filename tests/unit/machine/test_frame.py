@@ -159,7 +159,7 @@ def test_a_forged_verb_is_refused(forged):
 
 
 def test_what_is_too_large_is_not_even_sent():
-    with pytest.raises(VerbRefused, match="too many"):
+    with pytest.raises(VerbRefused, match="exceed the frame limit"):
         write_verb(StartJob(job=replace(JOB, script=bytes(VERB_CAP))))
 
 

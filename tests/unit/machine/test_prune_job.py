@@ -88,7 +88,7 @@ def test_a_cancelled_removal_stops_before_the_next_snapshot(bench: Bench) -> Non
 def test_what_is_not_ours_by_its_own_word_is_refused(bench: Bench, name: str, maker: str) -> None:
     outcome, reason, told = bench.run(name, maker=maker)
     assert outcome == "refused"
-    assert "left alone" in reason
+    assert "it was not removed" in reason
     assert told[name].startswith("refused")
     assert len(bench.node.snapshots) == 4
 
@@ -100,7 +100,7 @@ def test_a_record_of_this_node_vouches_for_what_lost_its_description(bench: Benc
 
 def test_what_is_gone_already_is_no_failure(bench: Bench) -> None:
     outcome, _, told = bench.run("nanny-9")
-    assert (outcome, told["nanny-9"]) == ("nothing_to_do", "gone: It was not there any more.")
+    assert (outcome, told["nanny-9"]) == ("nothing_to_do", "gone: It no longer existed.")
 
 
 @pytest.mark.rows("F6")

@@ -201,7 +201,7 @@ def test_one_that_does_not_shut_down_is_not_killed_and_watched(tmp_path: Path) -
     stage = Stage(tmp_path, GuestNode(faults={"vzshutdown": "container did not stop"}))
     result = stage.execute()
     assert (result.outcome, stage.programs.node.running, stage.programs.orders) == ("not_rebooted", True, ["shutdown"])
-    assert "not ended by force" in result.reason
+    assert "not forced off" in result.reason
     assert (stage.pending, stage.later) == ([101], [tmp_path / "starts"])
 
 

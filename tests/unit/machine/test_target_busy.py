@@ -40,7 +40,7 @@ def test_only_what_runs_counts(tmp_path: Path) -> None:
     with supervised(folder) as alone:
         assert alone
         assert [one.job_id for one in running_jobs(jobs)] == ["old"]
-        with pytest.raises(VerbRefused, match="job old of guest 101 is not over") as found:
+        with pytest.raises(VerbRefused, match="job old of guest 101 has not ended") as found:
             require_free(jobs, JOB)
         assert found.value.details["outcome"] == "blocked"
         for free in (replace(JOB, job_id="old"), replace(JOB, vmid=102), replace(JOB, vmid=None)):

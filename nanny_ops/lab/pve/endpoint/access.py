@@ -1,4 +1,4 @@
-"""The calls about users, tokens, roles and what they may do."""
+"""Endpoints for users, tokens, roles and what they may do."""
 
 from typing import Any
 
@@ -7,12 +7,12 @@ from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.access import WELL_KNOWN, Token, User
 
-#: SHA-1 of nothing: the digest of a file that is not there.
+#: SHA-1 of empty input: the digest of a missing file.
 NOTHING = "da39a3ee5e6b4b0d3255bfef95601890afd80709"
 
 
 def permissions(api: Api, call: Call) -> Any:
-    """Answer with what a user or token may do, by path; for others, Sys.Audit on /access is required."""
+    """Return what a user or token may do, by path; for others, Sys.Audit on /access is required."""
     userid = call.text("userid") or call.caller.who
     if userid.partition("!")[0] != call.caller.user:
         call.caller.need("/access", "Sys.Audit")
@@ -25,20 +25,20 @@ def permissions(api: Api, call: Call) -> Any:
 
 
 def _held(api: Api, userid: str, path: str) -> dict[str, int]:
-    """Return privilege -> whether it holds below the path, too."""
+    """Return each privilege and whether it propagates below the path."""
     below = api.access.privileges(userid, path, handed_on=True)
     return {name: int(name in below) for name in sorted(api.access.privileges(userid, path))}
 
 
 def users(api: Api, call: Call) -> Any:
-    """Answer with the users; a caller that may not see others sees only itself."""
+    """Return the users; a caller that may not see others sees only itself."""
     sees_all = call.caller.may_any("/access/groups", ("User.Modify", "Sys.Audit"))
     visible = [user for user in api.access.users.values() if sees_all or user.userid == call.caller.user]
     return api.shuffled([{"userid": user.userid, "realm-type": user.realm} | _user(user) for user in visible])
 
 
 def user(api: Api, call: Call) -> Any:
-    """Answer with one user and its tokens. Raises Refusal."""
+    """Return one user and its tokens. Raises Refusal."""
     account = _find(api, call)
     tokens = {token.name: _token(token) for token in _tokens(api, account)}
     return _user(account) | {"groups": list(account.groups)} | ({"tokens": tokens} if tokens else {})
@@ -66,12 +66,12 @@ def _token(token: Token) -> Row:
 
 
 def tokens(api: Api, call: Call) -> Any:
-    """Answer with a user's tokens."""
+    """Return a user's tokens."""
     return api.shuffled([{"tokenid": token.name} | _token(token) for token in _tokens(api, _find(api, call))])
 
 
 def token(api: Api, call: Call) -> Any:
-    """Answer with one token, without its secret. Raises Refusal."""
+    """Return one token, without its secret. Raises Refusal."""
     return _token(_find_token(api, call))
 
 
@@ -84,12 +84,12 @@ def _find_token(api: Api, call: Call) -> Token:
 
 
 def groups(api: Api, _call: Call) -> Any:
-    """Answer with the groups."""
+    """Return the groups."""
     return [{"groupid": name, "comment": comment, "users": ""} for name, comment in api.access.groups.items()]
 
 
 def roles(api: Api, _call: Call) -> Any:
-    """Answer with the roles and their privileges."""
+    """Return the roles and their privileges."""
     special = api.access.special
     return api.shuffled(
         [
@@ -100,7 +100,7 @@ def roles(api: Api, _call: Call) -> Any:
 
 
 def role(api: Api, call: Call) -> Any:
-    """Answer with the privileges of one role. Raises Refusal."""
+    """Return the privileges of one role. Raises Refusal."""
     name = call.text("roleid")
     if name not in api.access.roles:
         raise Refusal(500, f"role '{name}' does not exist")
@@ -108,7 +108,7 @@ def role(api: Api, call: Call) -> Any:
 
 
 def acl(api: Api, call: Call) -> Any:
-    """Answer with the grants on paths whose permissions the caller may see or change."""
+    """Return the grants on paths whose permissions the caller may see or change."""
     return [
         {
             "path": grant.path,
@@ -123,12 +123,12 @@ def acl(api: Api, call: Call) -> Any:
 
 
 def domains(api: Api, _call: Call) -> Any:
-    """Answer with the realms; anyone may know them, to log in."""
+    """Return the realms; anyone may know them, to log in."""
     return api.shuffled([{"realm": name, "type": name, "comment": text} for name, text in api.access.realms.items()])
 
 
 def domain(api: Api, call: Call) -> Any:
-    """Answer with one realm. Raises Refusal."""
+    """Return one realm. Raises Refusal."""
     name = call.text("realm")
     if name not in api.access.realms:
         raise Refusal(500, f"domain '{name}' does not exist")
@@ -137,7 +137,7 @@ def domain(api: Api, call: Call) -> Any:
 
 
 def second_factors(_api: Api, _call: Call) -> Any:
-    """Answer with the second factors of users: nobody has one here."""
+    """Return the second factors of users: nobody has one here."""
     return []
 
 

@@ -1,4 +1,4 @@
-"""The calls about the packages of a node."""
+"""Endpoints for the packages of a node."""
 
 import hashlib
 from typing import Any
@@ -19,7 +19,7 @@ _FILE_DIGEST = hashlib.sha256(_SOURCES.encode())
 
 
 def pending(api: Api, call: Call) -> Any:
-    """Answer with a node's pending updates."""
+    """Return a node's pending updates."""
     own = api.cluster.nodes[call.node].updates
     return api.shuffled([_update(u) for u in (software.updates(api.cluster.release) if own is None else own)])
 
@@ -41,7 +41,7 @@ def _described(name: str, arch: str, section: str) -> Row:
 
 
 def fetch(api: Api, call: Call) -> Any:
-    """Begin a task that fetches the lists of packages; of two at once the second fails."""
+    """Start a task that fetches the lists of packages; of two at once the second fails."""
     running = [task for task in api.tasks.of(call.node) if task.kind == "aptupdate" and not task.exitstatus]
     return api.tasks.begin(
         call.node, "aptupdate", "", call.caller.who, lambda worker: _fetch(worker, busy=bool(running))
@@ -56,7 +56,7 @@ def _fetch(worker: Worker, *, busy: bool) -> None:
 
 
 def versions(api: Api, _call: Call) -> Any:
-    """Answer with the versions of the packages that matter."""
+    """Return the versions of the packages that matter."""
     return [_version(package, api.cluster.release) for package in software.packages(api.cluster.release)]
 
 
@@ -76,7 +76,7 @@ def changelog(_api: Api, call: Call) -> Any:
 
 
 def repositories(_api: Api, _call: Call) -> Any:
-    """Answer with where packages come from."""
+    """Return where packages come from."""
     sources = [("debian", ["bookworm", "bookworm-updates"]), ("debian-security", ["bookworm-security"])]
     files = {
         "path": _SOURCES,

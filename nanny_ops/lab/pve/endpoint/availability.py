@@ -1,4 +1,4 @@
-"""The calls about high availability. Only an installation without HA resources was recorded."""
+"""Endpoints for high availability. Only an installation without HA resources was recorded."""
 
 from dataclasses import replace
 from typing import Any
@@ -11,7 +11,7 @@ from nanny_ops.lab.pve.state.cluster import Cluster
 
 
 def groups(api: Api, _call: Call) -> Any:
-    """Answer with the groups; 9.x has rules in their place. Raises Refusal there."""
+    """Return the groups; 9.x has rules in their place. Raises Refusal there."""
     if api.cluster.release != "8.4":
         raise Refusal(500, "cannot index groups: ha groups have been migrated to rules")
     return [
@@ -27,17 +27,17 @@ def groups(api: Api, _call: Call) -> Any:
 
 
 def resources(api: Api, _call: Call) -> Any:
-    """Answer with the managed guests."""
+    """Return the managed guests."""
     return [_resource(resource) for resource in api.cluster.ha.values()]
 
 
 def resource(api: Api, call: Call) -> Any:
-    """Answer with one managed guest. Raises Refusal."""
+    """Return one managed guest. Raises Refusal."""
     return _resource(_find(api, call))
 
 
 def change(api: Api, call: Call) -> None:
-    """Change in which state a guest is wanted; the manager acts on it later. Raises Refusal."""
+    """Change a guest's requested state; the manager acts on it later. Raises Refusal."""
     ha_resource, wanted = _find(api, call), call.text("state").replace("enabled", "started")
     api.cluster.need_quorum()
     if ha_resource.state == "error" and wanted != "disabled":
@@ -62,7 +62,7 @@ def _resource(resource: HaResource) -> Row:
 
 
 def current(api: Api, call: Call) -> Any:
-    """Answer with the manager's status, seen from the node that answers."""
+    """Return the manager's status, seen from the node that answers."""
     cluster = api.cluster
     text = "OK" if cluster.quorate else f"No quorum on node '{call.answering}'!"
     rows: list[Row] = [
@@ -106,7 +106,7 @@ def _service(cluster: Cluster, resource: HaResource) -> Row:
 
 
 def manager(api: Api, call: Call) -> Any:
-    """Answer with the manager's own state."""
+    """Return the manager's own state."""
     quorate = "1" if api.cluster.quorate else "0"
     return {"manager_status": {"node_status": {}}, "quorum": {"node": call.answering, "quorate": quorate}}
 

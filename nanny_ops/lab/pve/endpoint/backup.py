@@ -14,7 +14,7 @@ from nanny_ops.lab.pve.state.snapshot import check_lock, feature
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.lab.pve.state.task import Interrupted, Worker
 
-#: How an archive is packed -> the end of its name.
+#: The file name suffix for each compression.
 _ENDS = {"0": "", "1": ".lzo", "lzo": ".lzo", "gzip": ".gz", "zstd": ".zst"}
 #: Defaults if neither the call nor the node's configuration sets a value.
 _DEFAULTS: dict[str, Any] = {
@@ -40,14 +40,14 @@ _LIMITED = (
     "There is a max backup limit of {} enforced by the target storage or the vzdump parameters. "
     "Either increase the limit or delete old backups."
 )
-#: Bytes that are read in a second.
+#: Read rate in bytes per second.
 READ = 150_000_000
 #: Minimum size of an archive in bytes.
 MIN_ARCHIVE_SIZE = 80 << 20
 
 
 def vzdump(api: Api, call: Call) -> Any:
-    """Begin a task that backs guests up, one after another."""
+    """Start a task that backs guests up, one after another."""
     storage = call.text("storage", "local")
     if storage not in api.cluster.storages:
         raise Refusal(500, f"could not get storage information for '{storage}': storage '{storage}' does not exist")
@@ -65,7 +65,7 @@ def vzdump(api: Api, call: Call) -> Any:
 
 
 def defaults(api: Api, call: Call) -> Any:
-    """Answer with the default options of a backup."""
+    """Return the default options of a backup."""
     name = call.text("storage", "local")
     storage = api.cluster.storages.get(name)
     if storage is None:

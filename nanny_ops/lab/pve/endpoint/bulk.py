@@ -1,4 +1,4 @@
-"""The calls that start or stop all guests of a node."""
+"""Endpoints that start or stop all guests of a node."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ SHUTDOWN_TIMEOUT = 180
 
 
 def start_all(api: Api, call: Call) -> Any:
-    """Begin a task that starts the guests that start with their node, or with ``force`` all of those named."""
+    """Start a task that starts the guests that start with their node, or with ``force`` all of those named."""
     _check(call)
     return api.tasks.begin(call.node, "startall", "", call.caller.who, lambda worker: _start(api, call, worker))
 
@@ -34,7 +34,7 @@ def _start(api: Api, call: Call, worker: Worker) -> None:
 
 
 def stop_all(api: Api, call: Call) -> Any:
-    """Begin a task that shuts the guests down."""
+    """Start a task that shuts the guests down."""
     _check(call)
     return api.tasks.begin(call.node, "stopall", "", call.caller.who, lambda worker: _stop(api, call, worker))
 

@@ -1,4 +1,4 @@
-"""The calls about Ceph. Only an installation without it was recorded; its state follows the schema."""
+"""Endpoints for Ceph. Only an installation without it was recorded; its state follows the schema."""
 
 from dataclasses import replace
 from typing import Any
@@ -10,7 +10,7 @@ from nanny_ops.lab.pve.state.cluster import Ceph
 
 
 def status(api: Api, _call: Call) -> Any:
-    """Answer with Ceph's status. Raises Refusal where there is none."""
+    """Return Ceph's status. Raises Refusal where there is none."""
     ceph = _installed(api)
     if ceph.flags:
         checks = {**ceph.checks, "OSDMAP_FLAGS": f"{','.join(sorted(ceph.flags))} flag(s) set"}
@@ -33,7 +33,7 @@ def status(api: Api, _call: Call) -> Any:
 
 
 def flag(api: Api, call: Call) -> Any:
-    """Answer whether a flag is set. Raises Refusal."""
+    """Return whether a flag is set. Raises Refusal."""
     return int(call.text("flag") in _installed(api).flags)
 
 
@@ -44,7 +44,7 @@ def set_flag(api: Api, call: Call) -> None:
 
 
 def pools(api: Api, _call: Call) -> Any:
-    """Answer with the pools. Raises Refusal."""
+    """Return the pools. Raises Refusal."""
     usual = {"type": "replicated", "pg_num": 128, "crush_rule": 0, "crush_rule_name": "replicated_rule"}
     return [
         {"pool": number, "pool_name": name, "size": size, "min_size": least, **usual}

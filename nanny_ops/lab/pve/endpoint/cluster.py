@@ -1,4 +1,4 @@
-"""The calls about the cluster as a whole: who belongs to it, how it is configured, the next free id."""
+"""Endpoints for the cluster as a whole: who belongs to it, how it is configured, the next free id."""
 
 import hashlib
 from typing import Any
@@ -14,12 +14,12 @@ FIRST_ID, LAST_ID = 100, 999_999_999
 
 
 def status(api: Api, call: Call) -> Any:
-    """Answer with the cluster and its nodes as the answering one sees them."""
+    """Return the cluster and its nodes as the answering one sees them."""
     return api.shuffled(shape.cluster_status(api.cluster, call.answering))
 
 
 def next_id(api: Api, call: Call) -> Any:
-    """Answer with the first free id of a guest, as text, or whether one is free. Raises Refusal 400."""
+    """Return the first free id of a guest, as text, or whether one is free. Raises Refusal 400."""
     taken = api.cluster.guests
     if wanted := call.number("vmid"):
         if wanted in taken:
@@ -29,18 +29,18 @@ def next_id(api: Api, call: Call) -> Any:
 
 
 def options(api: Api, _call: Call) -> Any:
-    """Answer with the settings for all, and the tags that guests have."""
+    """Return the settings for all, and the tags that guests have."""
     tags = sorted({tag for guest in api.cluster.list_guests() for tag in guest.tags})
     return {"description": "", "mac_prefix": "BC:24:11"} | ({"allowed-tags": tags} if tags else {})
 
 
 def api_version(_api: Api, _call: Call) -> Any:
-    """Answer with the version of joining a cluster, as text."""
+    """Return the version of joining a cluster, as text."""
     return "1"
 
 
 def members(api: Api, _call: Call) -> Any:
-    """Answer with the nodes as corosync knows them; none outside a cluster."""
+    """Return the nodes as corosync knows them; none outside a cluster."""
     if api.cluster.standalone:
         return []
     return api.shuffled([row | {"node": row["name"]} for row in _members(api.cluster)])
@@ -54,7 +54,7 @@ def _members(cluster: Cluster) -> list[Row]:
 
 
 def totem(api: Api, _call: Call) -> Any:
-    """Answer with corosync's settings, all of them texts; nothing outside a cluster."""
+    """Return corosync's settings, all of them texts; nothing outside a cluster."""
     return None if api.cluster.standalone else _totem(api.cluster)
 
 
@@ -71,7 +71,7 @@ def _totem(cluster: Cluster) -> Row:
 
 
 def join(api: Api, call: Call) -> Any:
-    """Answer with what a node needs to join. Raises Refusal outside a cluster."""
+    """Return what a node needs to join. Raises Refusal outside a cluster."""
     cluster = api.cluster
     if cluster.standalone:
         raise Refusal(424, "node is not in a cluster, no join info available!")
@@ -85,29 +85,29 @@ def join(api: Api, call: Call) -> Any:
 
 
 def nothing(_api: Api, _call: Call) -> Any:
-    """Answer that there is nothing of that kind."""
+    """Return an empty list."""
     return []
 
 
 def firewall(_api: Api, _call: Call) -> Any:
-    """Answer with the firewall's settings: none are made."""
+    """Return the firewall's settings: none are made."""
     return {"digest": NOTHING}
 
 
 def acme_plugins(_api: Api, _call: Call) -> Any:
-    """Answer with the one plugin that is always there."""
+    """Return the one plugin that is always there."""
     return [{"plugin": "standalone", "type": "standalone", "digest": NOTHING}]
 
 
 def matchers(_api: Api, _call: Call) -> Any:
-    """Answer with the built-in rule of notifications."""
+    """Return the built-in rule of notifications."""
     text = "Route all notifications to mail-to-root"
     matcher = {"name": "default-matcher", "mode": "all", "origin": "builtin", "comment": text}
     return [matcher | {"target": ["mail-to-root"]}]
 
 
 def targets(_api: Api, _call: Call) -> Any:
-    """Answer with the built-in target of notifications."""
+    """Return the built-in target of notifications."""
     text = "Send mails to root@pam's email address"
     return [{"name": "mail-to-root", "type": "sendmail", "origin": "builtin", "comment": text}]
 

@@ -1,4 +1,4 @@
-"""The calls about a guest's configuration: current and pending values, and changes."""
+"""Endpoints for a guest's configuration: current and pending values, and changes."""
 
 import random
 import re
@@ -16,12 +16,12 @@ from nanny_ops.lab.pve.state import setting, snapshot
 from nanny_ops.lab.pve.state.guest import Conf, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
-#: Parameters of the call that are no settings.
+#: Parameters of the call that are not settings.
 _ABOUT = frozenset({"node", "vmid", "digest", "delete", "revert", "skiplock", "force", "background_delay", "import"})
 
 
 def config(api: Api, call: Call) -> Any:
-    """Answer with a guest's configuration and its digest: with pending values, or with ``current`` without them."""
+    """Return a guest's configuration and its digest: with pending values, or with ``current`` without them."""
     guest = find_guest(api, call)[0]
     if name := call.text("snapshot"):
         return conf.shown(guest, snapshot.existing(guest, name))
@@ -29,7 +29,7 @@ def config(api: Api, call: Call) -> Any:
 
 
 def pending(api: Api, call: Call) -> Any:
-    """Answer with a guest's settings one by one, each with its pending value."""
+    """Return a guest's settings one by one, each with its pending value."""
     guest = find_guest(api, call)[0]
     rows = [_row(guest, key) for key in dict.fromkeys([*guest.conf, *guest.pending])]
     return api.shuffled([*rows, {"key": "digest", "value": conf.digest(guest)}])
@@ -50,7 +50,7 @@ def change(api: Api, call: Call) -> None:
 
 
 def change_later(api: Api, call: Call) -> str:
-    """Begin a task that changes settings of a machine."""
+    """Start a task that changes settings of a machine."""
     _check(api, call)
 
     def work(worker: Worker) -> None:

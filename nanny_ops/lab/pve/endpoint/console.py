@@ -1,4 +1,4 @@
-"""The calls that open a guest's console: a task that runs while the console is open."""
+"""Endpoints that open a guest's console: a task that runs while the console is open."""
 
 import secrets
 from typing import Any
@@ -12,7 +12,7 @@ OPEN_SECONDS, PORT = 8 * 3600.0, 5900
 
 
 def open_console(api: Api, call: Call) -> Any:
-    """Begin the task of a console, of which nothing is served; a terminal's is called ``vncproxy`` as well."""
+    """Start the task of a console, of which nothing is served; a terminal's is called ``vncproxy`` as well."""
     find_guest(api, call)
     upid = api.tasks.begin(call.node, "vncproxy", call.vmid, call.caller.who, lambda worker: worker.spend(OPEN_SECONDS))
     answer = {"user": call.caller.who, "ticket": f"PVEVNC:{secrets.token_hex(8)}", "port": PORT, "upid": upid}

@@ -1,4 +1,4 @@
-"""The calls that make guests and remove them: create, clone, template, destroy."""
+"""Endpoints that make guests and remove them: create, clone, template, destroy."""
 
 import re
 from functools import partial
@@ -14,7 +14,7 @@ from nanny_ops.lab.pve.state.cluster import Pool
 from nanny_ops.lab.pve.state.guest import WORD, Conf, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
-#: Parameters of a container's creation that are no settings.
+#: Parameters of a container's creation that are not settings.
 _ABOUT = frozenset(
     {
         *("node", "vmid", "ostemplate", "storage", "pool", "password", "ssh-public-keys", "start", "force", "restore"),
@@ -24,7 +24,7 @@ _ABOUT = frozenset(
 
 
 def create(api: Api, call: Call) -> Any:
-    """Begin a task that makes a container from a template; what the lab makes is simulated."""
+    """Start a task that creates a container from a template; what the lab makes is simulated."""
     api.cluster.need_quorum()
     _need_unused(api, call.vmid)
     if call.flag("restore"):
@@ -81,7 +81,7 @@ def _finish(api: Api, guest: Guest, pool: Pool | None) -> None:
 
 
 def destroy(api: Api, call: Call) -> Any:
-    """Begin a task that removes a guest; preconditions are checked first."""
+    """Start a task that removes a guest; preconditions are checked first."""
     guest, reading = find_guest(api, call)
     word = WORD[guest.kind]
     if guest.protected:
@@ -108,7 +108,7 @@ def _destroy(api: Api, call: Call, worker: Worker) -> None:
 
 
 def clone(api: Api, call: Call) -> Any:
-    """Begin a task that copies a guest under another id; preconditions are checked first."""
+    """Start a task that copies a guest under another id; preconditions are checked first."""
     guest, reading = find_guest(api, call)
     snapshot.check_lock(guest)
     _need_unused(api, call.number("newid"))

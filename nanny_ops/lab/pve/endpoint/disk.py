@@ -1,4 +1,4 @@
-"""The calls about the disks of a node. Only a plain virtual disk has been recorded; the rest follows the schema."""
+"""Endpoints for the disks of a node. Only a plain virtual disk has been recorded; the rest follows the schema."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from nanny_ops.lab.pve.state.node import Disk, ZfsPool
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the disks of a node."""
+    """Return the disks of a node."""
     return api.shuffled([_disk(disk) for disk in api.cluster.nodes[call.node].disks])
 
 
@@ -33,7 +33,7 @@ def _disk(disk: Disk) -> Row:
 
 
 def smart(api: Api, call: Call) -> Any:
-    """Answer with a disk's SMART data. Raises Refusal."""
+    """Return a disk's SMART data. Raises Refusal."""
     name = call.text("disk")
     disk = next((disk for disk in api.cluster.nodes[call.node].disks if disk.devpath == name), None)
     if disk is None:
@@ -54,7 +54,7 @@ def _attribute(number: int, name: str, raw: int) -> Row:
 
 
 def zfs(api: Api, call: Call) -> Any:
-    """Answer with the ZFS pools of a node."""
+    """Return the ZFS pools of a node."""
     return [_pool(pool) for pool in api.cluster.nodes[call.node].zfs]
 
 
@@ -71,7 +71,7 @@ def _pool(pool: ZfsPool) -> Row:
 
 
 def zfs_pool(api: Api, call: Call) -> Any:
-    """Answer with one ZFS pool and the disks in it. Raises Refusal."""
+    """Return one ZFS pool and the disks in it. Raises Refusal."""
     name = call.text("name")
     pool = next((pool for pool in api.cluster.nodes[call.node].zfs if pool.name == name), None)
     if pool is None:
@@ -90,12 +90,12 @@ def zfs_pool(api: Api, call: Call) -> Any:
 
 
 def nothing(_api: Api, _call: Call) -> Any:
-    """Answer that there is nothing of that kind."""
+    """Return an empty list."""
     return []
 
 
 def volume_groups(_api: Api, _call: Call) -> Any:
-    """Answer that there are no volume groups."""
+    """Return an empty list of volume groups."""
     return {"leaf": 0, "children": []}
 
 

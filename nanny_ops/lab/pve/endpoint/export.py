@@ -10,13 +10,13 @@ from nanny_ops.lab.pve.shape import storage as storage_shape
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.node import Node
 
-#: Metrics that only grow, so that their difference means something.
+#: Counters, which only increase.
 GROWING = frozenset({"net_in", "net_out", "disk_read", "disk_write"})
 Figures = dict[str, int | float]
 
 
 def figures(api: Api, call: Call) -> Any:
-    """Answer with the figures of nodes, guests and storages; storages of all nodes, whether for them or not."""
+    """Return the figures of nodes, guests and storages; storages of all nodes, whether for them or not."""
     cluster = api.cluster
     rows = [
         row for node in cluster.nodes.values() for row in _rows(f"node/{node.name}", _node(node, call.now), call.now)

@@ -1,4 +1,4 @@
-"""The calls that change who may do what. The only recorded behaviour is that all fail without quorum."""
+"""Endpoints that change users and permissions. The only recorded behaviour is that all fail without quorum."""
 
 import uuid
 from typing import Any
@@ -55,7 +55,7 @@ def remove_user(api: Api, call: Call) -> None:
 
 
 def add_token(api: Api, call: Call) -> Any:
-    """Add a token and answer with its secret, which is returned only once. Raises Refusal."""
+    """Add a token and return its secret, which is returned only once. Raises Refusal."""
     _need_quorum(api, "generating token failed: ")
     userid, name = call.text("userid"), call.text("tokenid")
     if userid not in api.access.users:
@@ -107,7 +107,7 @@ def add_role(api: Api, call: Call) -> None:
 
 
 def change_role(api: Api, call: Call) -> None:
-    """Give a role that is not built in other privileges, or further ones. Raises Refusal."""
+    """Replace or extend the privileges of a custom role. Raises Refusal."""
     _need_quorum(api)
     name = call.text("roleid")
     if name in api.access.special:

@@ -1,4 +1,4 @@
-"""The calls that read one guest or the guests of a node; changing them has modules of its own."""
+"""Endpoints that read one guest or the guests of a node; changing them has modules of its own."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from nanny_ops.lab.pve.shape import guest as shape
 from nanny_ops.lab.pve.state import snapshot
 from nanny_ops.lab.pve.state.guest import Guest, Reading
 
-#: What the real program lists below a guest; it is not all that there is.
+#: The children that Proxmox VE lists for a guest; the list is incomplete.
 _BELOW = {
     "lxc": "config pending status vncproxy termproxy vncwebsocket spiceproxy migrate clone rrd rrddata firewall "
     "snapshot resize interfaces",
@@ -21,7 +21,7 @@ _NO_FILE = "da39a3ee5e6b4b0d3255bfef95601890afd80709"
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the guests of one kind on a node that the caller may see."""
+    """Return the guests of one kind on a node that the caller may see."""
     cluster = api.cluster
     node = cluster.nodes[call.node]
     guests = cluster.list_guests(node=call.node, kind=call.kind)
@@ -30,17 +30,17 @@ def listing(api: Api, call: Call) -> Any:
 
 
 def index(_api: Api, call: Call) -> Any:
-    """Answer with what there is below a guest, whether the guest exists or not."""
+    """Return the index of a guest's path, whether the guest exists or not."""
     return [{"subdir": name} for name in _BELOW[call.kind].split()]
 
 
 def status_index(_api: Api, call: Call) -> Any:
-    """Answer with what there is below its status."""
+    """Return the index of a guest's status path."""
     return [{"subdir": name} for name in _BELOW_STATUS[call.kind].split()]
 
 
 def current(api: Api, call: Call) -> Any:
-    """Answer with a guest's current status."""
+    """Return a guest's current status."""
     guest, reading = find_guest(api, call)
     row = shape.guest_current(guest, reading, api.cluster.release, api.cluster.nodes[guest.node])
     resource = next(
@@ -50,7 +50,7 @@ def current(api: Api, call: Call) -> Any:
 
 
 def interfaces(api: Api, call: Call) -> Any:
-    """Answer with a container's network interfaces; null when it does not run, and when there is none."""
+    """Return a container's network interfaces; null when it does not run, and when there is none."""
     local_guests = api.cluster.list_guests(node=call.node, kind="lxc")
     guest = next((guest for guest in local_guests if guest.vmid == call.vmid), None)
     if guest is None or not api.cluster.power.read(guest).running:
@@ -59,7 +59,7 @@ def interfaces(api: Api, call: Call) -> Any:
 
 
 def has_feature(api: Api, call: Call) -> Any:
-    """Answer whether a guest's disks allow snapshots, clones or copies, and for a machine also on which nodes."""
+    """Return whether a guest's disks allow snapshots, clones or copies, and for a machine also on which nodes."""
     guest = api.cluster.find(call.node, call.kind, call.vmid)
     answer: dict[str, Any] = {"hasFeature": int(snapshot.feature(guest, call.text("feature"), api.cluster.storages))}
     if guest.kind == "qemu":
@@ -76,7 +76,7 @@ def _nodes(api: Api, guest: Guest) -> list[str]:
 
 
 def firewall_options(_api: Api, _call: Call) -> Any:
-    """Answer with the options of a guest's firewall: none are set."""
+    """Return the options of a guest's firewall: none are set."""
     return {"digest": _NO_FILE}
 
 

@@ -1,4 +1,4 @@
-"""The calls that the agent inside a virtual machine answers."""
+"""Endpoints that the agent inside a virtual machine answers."""
 
 import base64
 import binascii
@@ -29,7 +29,7 @@ _SUPPORTED = (
     "ssh-add-authorized-keys ssh-get-authorized-keys ssh-remove-authorized-keys suspend-disk suspend-hybrid "
     "suspend-ram sync sync-delimited"
 )
-#: Those that only a Windows has.
+#: Commands that exist only on Windows.
 _DISABLED = frozenset({"get-devices"})
 #: Those that send no response on success.
 _SILENT = ("suspend-", "shutdown")
@@ -49,7 +49,7 @@ _COUNTERS = tuple(f"{way}-{what}" for way in ("rx", "tx") for what in ("bytes", 
 
 
 def index(_api: Api, _call: Call) -> Any:
-    """Answer with the agent's commands."""
+    """Return the agent's commands."""
     return [{"name": name} for name in _NAMES.split()]
 
 
@@ -60,18 +60,18 @@ def _machine(api: Api, call: Call) -> Guest:
 
 
 def execute(api: Api, call: Call) -> Any:
-    """Start a program and answer with its PID."""
+    """Start a program and return its PID."""
     guest = _machine(api, call)
     return {"pid": api.programs.start(guest, call.words("command"), call.text("input-data").encode())}
 
 
 def execution(api: Api, call: Call) -> Any:
-    """Answer with a program's status."""
+    """Return a program's status."""
     return api.programs.result(_machine(api, call), call.number("pid"))
 
 
 def file_read(api: Api, call: Call) -> Any:
-    """Answer with a file's content."""
+    """Return a file's content."""
     guest, path = _machine(api, call), call.text("file")
     try:
         content = api.programs.inside.read(guest, path)
@@ -191,7 +191,7 @@ _COMMANDS: dict[str, tuple[str, Callable[[Api, Guest], Any]]] = {
 
 def _answering(command: Callable[[Api, Guest], Any]) -> Callable[[Api, Call], Any]:
     def answer(api: Api, call: Call) -> Any:
-        """Answer with the result of the agent's command."""
+        """Return the result of the agent's command."""
         return {"result": command(api, _machine(api, call))}
 
     return answer

@@ -24,7 +24,7 @@ LISTINGS = {
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with what there is below."""
+    """Return the index of a directory."""
     path = call.described.path
     known = LISTINGS[path]
     children = [child for child in api.table.children(path) if child not in known.without]

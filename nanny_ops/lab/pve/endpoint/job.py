@@ -1,4 +1,4 @@
-"""The calls about what the cluster does by itself: backup jobs, replication, and which guests no job backs up."""
+"""Endpoints for what the cluster does by itself: backup jobs, replication, and which guests no job backs up."""
 
 from typing import Any
 
@@ -9,12 +9,12 @@ from nanny_ops.lab.pve.state.job import BackupJob, Replication
 
 
 def backup_jobs(api: Api, _call: Call) -> Any:
-    """Answer with the backup jobs."""
+    """Return the backup jobs."""
     return [_job(job) for job in api.cluster.backup_jobs.values()]
 
 
 def backup_job(api: Api, call: Call) -> Any:
-    """Answer with one backup job. Raises Refusal."""
+    """Return one backup job. Raises Refusal."""
     if (name := call.text("id")) not in api.cluster.backup_jobs:
         raise Refusal(500, f"No such job '{name}'")
     return _job(api.cluster.backup_jobs[name])
@@ -33,7 +33,7 @@ def _job(job: BackupJob) -> Row:
 
 
 def not_backed_up(api: Api, call: Call) -> Any:
-    """Answer with the guests that no enabled job backs up, as far as the caller may see them."""
+    """Return the guests that no enabled job backs up, as far as the caller may see them."""
     cluster, pools = api.cluster, api.cluster.pool_of()
     jobs = cluster.backup_jobs.values()
     bare = [
@@ -46,7 +46,7 @@ def not_backed_up(api: Api, call: Call) -> Any:
 
 
 def replications(api: Api, call: Call) -> Any:
-    """Answer with the replication jobs of guests that the caller may see."""
+    """Return the replication jobs of guests that the caller may see."""
     jobs = api.cluster.replications.values()
     return [_replication(api, job) for job in jobs if call.caller.may(f"/vms/{job.vmid}", "VM.Audit")]
 

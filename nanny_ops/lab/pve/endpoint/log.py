@@ -1,4 +1,4 @@
-"""The calls about what was logged: by a node's journal, and by the cluster."""
+"""Endpoints for what was logged: by a node's journal, and by the cluster."""
 
 import gzip
 import json
@@ -33,7 +33,7 @@ def _line(node: str, number: int, *, service: str = "") -> str:
 
 
 def syslog(_api: Api, call: Call) -> Any:
-    """Answer with a page of a node's journal, or of one service's lines."""
+    """Return a page of a node's journal, or of one service's lines."""
     service, start, limit = call.text("service"), call.number("start"), call.number("limit", 50)
     total = LINES // 25 if service else LINES
     numbers = range(start, min(total, start + limit))
@@ -41,7 +41,7 @@ def syslog(_api: Api, call: Call) -> Any:
 
 
 def journal(_api: Api, call: Call) -> Any:
-    """Answer with the last lines of a node's journal, always packed, between two cursors."""
+    """Return the last lines of a node's journal, always packed, between two cursors."""
     count = call.number("lastentries", 100)
     lines = [_line(call.node, number) for number in range(max(0, LINES - count), LINES)]
     whole = json.dumps({"data": ["s=lab;i=1", *lines, "s=lab;i=2"], "success": 1})
@@ -49,7 +49,7 @@ def journal(_api: Api, call: Call) -> Any:
 
 
 def cluster_log(api: Api, call: Call) -> Any:
-    """Answer with what the cluster logged of tasks, newest first; of others' only with Sys.Syslog at the top."""
+    """Return what the cluster logged of tasks, newest first; of others' only with Sys.Syslog at the top."""
     sees_all = call.caller.may("/", "Sys.Syslog")
     tasks = [task for node in api.cluster.nodes for task in api.tasks.of(node)]
     rows = [row for task in tasks if sees_all or task.user == call.caller.user for row in _entries(task)]

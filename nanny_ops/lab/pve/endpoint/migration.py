@@ -1,4 +1,4 @@
-"""The calls that move guests to other nodes; a container's disk is copied, a running machine's memory is not."""
+"""Endpoints that move guests to other nodes; a container's disk is copied, a running machine's memory is not."""
 
 import time
 from dataclasses import replace
@@ -15,12 +15,12 @@ from nanny_ops.lab.pve.state.snapshot import check_lock
 from nanny_ops.lab.pve.state.task import Worker
 from nanny_ops.lab.pve.state.volume import Volume
 
-#: Bytes of disk that are copied in a second.
+#: Copy rate of disks in bytes per second.
 COPIED = 120_000_000
 
 
 def where(api: Api, call: Call) -> Any:
-    """Answer with the nodes that a guest could move to."""
+    """Return the nodes that a guest could move to."""
     guest, reading = find_guest(api, call)
     others = [node.name for node in api.cluster.nodes.values() if node.online and node.name != guest.node]
     running = int(reading.running)
@@ -32,7 +32,7 @@ def where(api: Api, call: Call) -> Any:
 
 
 def migrate(api: Api, call: Call) -> Any:
-    """Begin a task that moves a guest."""
+    """Start a task that moves a guest."""
     target = call.text("target")
     if target == call.node:
         raise call.parameter_error(target="target is local node.")

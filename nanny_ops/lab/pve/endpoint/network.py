@@ -1,4 +1,4 @@
-"""The calls about the network of a node."""
+"""Endpoints for the network of a node."""
 
 from typing import Any
 
@@ -30,14 +30,14 @@ def _interfaces(node: Node) -> dict[str, Row]:
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the interfaces of a node, or those of one type."""
+    """Return the interfaces of a node, or those of one type."""
     interfaces = _interfaces(api.cluster.nodes[call.node])
     wanted = call.text("type").removeprefix("any_").removeprefix("local_")
     return api.shuffled([row | {"iface": name} for name, row in interfaces.items() if wanted in {"", row["type"]}])
 
 
 def interface(api: Api, call: Call) -> Any:
-    """Answer with one interface. Raises Refusal."""
+    """Return one interface. Raises Refusal."""
     interfaces = _interfaces(api.cluster.nodes[call.node])
     if (name := call.text("iface")) not in interfaces:
         raise call.parameter_error(iface="interface does not exist")
@@ -45,7 +45,7 @@ def interface(api: Api, call: Call) -> Any:
 
 
 def traffic(api: Api, call: Call) -> Any:
-    """Answer with the traffic of the running guests of a node, as texts."""
+    """Return the traffic of the running guests of a node, as texts."""
     rows = []
     cluster = api.cluster
     for guest in cluster.list_guests(node=call.node):
@@ -59,7 +59,7 @@ def traffic(api: Api, call: Call) -> Any:
 
 
 def name_servers(api: Api, call: Call) -> Any:
-    """Answer with the name servers of a node."""
+    """Return the name servers of a node."""
     return {"dns1": gateway(api.cluster.nodes[call.node].ip), "search": DOMAIN}
 
 

@@ -1,4 +1,4 @@
-"""The calls about nodes."""
+"""Endpoints for nodes."""
 
 from typing import Any
 
@@ -9,23 +9,23 @@ from nanny_ops.lab.pve.shape import node as shape
 
 
 def version(api: Api, _call: Call) -> Any:
-    """Answer with the release."""
+    """Return the release."""
     return node.version(api.cluster.release)
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the nodes, without figures where the token may not see them."""
+    """Return the nodes, without figures where the token may not see them."""
     may = {name: call.caller.may(f"/nodes/{name}", "Sys.Audit") for name in api.cluster.nodes}
     return api.shuffled([shape.node_row(n, api.clock(), full=may[n.name]) for n in api.cluster.nodes.values()])
 
 
 def status(api: Api, call: Call) -> Any:
-    """Answer with the figures of one node."""
+    """Return the figures of one node."""
     return shape.node_status(api.cluster.nodes[call.node], api.cluster.release, api.clock())
 
 
 def certificates(api: Api, call: Call) -> Any:
-    """Answer with a node's certificates and that of its authority."""
+    """Return a node's certificates and that of its authority."""
     return api.certificates.get(call.node, [])
 
 

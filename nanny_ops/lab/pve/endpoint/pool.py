@@ -1,4 +1,4 @@
-"""The calls about pools: guests and storages under one name."""
+"""Endpoints for pools: guests and storages under one name."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ from nanny_ops.lab.pve.state.cluster import Pool
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the pools that the caller may see; one that is named comes with its members. Raises Refusal."""
+    """Return the pools that the caller may see; one that is named comes with its members. Raises Refusal."""
     if poolid := call.text("poolid"):
         call.caller.need(f"/pool/{poolid}", "Pool.Audit")
         return [_named(_find(api, poolid)) | {"members": members(api, _find(api, poolid), call.text("type"))}]
@@ -20,7 +20,7 @@ def listing(api: Api, call: Call) -> Any:
 
 
 def pool(api: Api, call: Call) -> Any:
-    """Answer with one pool and its members. Raises Refusal."""
+    """Return one pool and its members. Raises Refusal."""
     entry = _find(api, call.text("poolid"))
     return _named(entry) | {"members": members(api, entry, call.text("type"))}
 

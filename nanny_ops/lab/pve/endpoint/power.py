@@ -1,4 +1,4 @@
-"""The calls that start and stop guests; most errors appear only in the task."""
+"""Endpoints that start and stop guests; most errors appear only in the task."""
 
 import threading
 from collections.abc import Callable
@@ -27,7 +27,7 @@ NESTING = "Systemd 252 detected. You may need to enable nesting."
 
 
 def start(api: Api, call: Call) -> Any:
-    """Begin a task that starts a guest."""
+    """Start a task that starts a guest."""
     _check_skiplock(call)
     api.cluster.need_quorum()
     if call.kind == "lxc" and _is_running(api, call):
@@ -46,7 +46,7 @@ def managed(cluster: Cluster, vmid: int) -> HaResource | None:
 
 
 def _request(api: Api, call: Call, verb: str, work: Work) -> str:
-    """Begin a task that only asks the HA manager, and ends before that has done anything."""
+    """Start a task that only asks the HA manager, and ends before that has done anything."""
 
     def ask(worker: Worker) -> None:
         worker.log(f"Requesting HA {verb} for {WORD[call.kind]} {call.vmid}")
@@ -109,7 +109,7 @@ def may_nest(guest: Guest) -> bool:
 
 
 def stop(api: Api, call: Call) -> Any:
-    """Begin a task that stops a guest at once."""
+    """Start a task that stops a guest at once."""
     _check_skiplock(call)
     _require_running(api, call)
     if resource := managed(api.cluster, call.vmid):
@@ -127,7 +127,7 @@ def _stop(api: Api, call: Call, worker: Worker) -> None:
 
 
 def shutdown(api: Api, call: Call) -> Any:
-    """Begin a task that asks a guest to end."""
+    """Start a task that asks a guest to end."""
     _check_skiplock(call)
     _require_running(api, call)
     if resource := managed(api.cluster, call.vmid):
@@ -172,7 +172,7 @@ def _end_late(api: Api, guest: Guest, seconds: float) -> None:
 
 
 def reboot(api: Api, call: Call) -> Any:
-    """Begin a task that ends a guest and starts it again."""
+    """Start a task that ends a guest and starts it again."""
     if not _is_running(api, call):
         raise Refusal(500, f"VM {call.vmid} not running")  # of a container too
     return begin(api, call, "reboot", partial(_reboot, api, call))
@@ -205,7 +205,7 @@ def _restart(api: Api, guest: Guest) -> None:
 
 
 def suspend(api: Api, call: Call) -> Any:
-    """Begin a task that suspends a guest: containers cannot be, and no machine is written to disk."""
+    """Start a task that suspends a guest: containers cannot be, and no machine is written to disk."""
     _check_skiplock(call)
     if not _is_running(api, call):
         raise Refusal(500, f"{'CT' if call.kind == 'lxc' else 'VM'} {call.vmid} not running")
@@ -228,12 +228,12 @@ def _suspend(api: Api, call: Call, worker: Worker) -> None:
 
 
 def resume(api: Api, call: Call) -> Any:
-    """Begin a task that resumes a suspended machine."""
+    """Start a task that resumes a suspended machine."""
     return begin(api, call, "resume", partial(_resume, api, call, "resume"))
 
 
 def reset(api: Api, call: Call) -> Any:
-    """Begin a task that resets a machine, as its button does."""
+    """Start a task that resets a machine, as its button does."""
     return begin(api, call, "reset", partial(_resume, api, call, "reset"))
 
 
@@ -265,7 +265,7 @@ def _is_running(api: Api, call: Call) -> bool:
 
 
 def begin(api: Api, call: Call, verb: str, work: Work) -> str:
-    """Begin a task about the guest in the path and return its UPID."""
+    """Start a task about the guest in the path and return its UPID."""
     kind = ("vz" if call.kind == "lxc" else "qm") + verb
     return api.tasks.begin(call.node, kind, call.vmid, call.caller.who, work)
 

@@ -11,7 +11,7 @@ from nanny_ops.lab.pve.state.access import Caller
 
 
 def resources(api: Api, call: Call) -> Any:
-    """Answer with what the caller may see; pools are listed only where no type is asked for."""
+    """Return what the caller may see; pools are listed only where no type is asked for."""
     kind = call.text("type")
     guests = _guests(api, call.caller)
     rows = _pools(api, call.caller, guests) if not kind else []

@@ -1,4 +1,4 @@
-"""The calls about usage over time: of guests, nodes and storages."""
+"""Endpoints for usage over time: of guests, nodes and storages."""
 
 from typing import Any
 
@@ -10,20 +10,20 @@ from nanny_ops.lab.pve.shape.storage import usage
 
 
 def guest_usage(api: Api, call: Call) -> Any:
-    """Answer with a guest's usage in a time frame."""
+    """Return a guest's usage in a time frame."""
     guest, reading = find_guest(api, call)
     times = rrd.instants(api.cluster.release, call.text("timeframe"), call.now)
     return rrd.of_guest(guest, reading, api.cluster.nodes[guest.node], times, call.now)
 
 
 def node_usage(api: Api, call: Call) -> Any:
-    """Answer with a node's usage in a time frame."""
+    """Return a node's usage in a time frame."""
     times = rrd.instants(api.cluster.release, call.text("timeframe"), call.now)
     return rrd.of_node(api.cluster.nodes[call.node], api.cluster.release, times)
 
 
 def storage_usage(api: Api, call: Call) -> Any:
-    """Answer with the usage of a node's storage in a time frame. Raises Refusal."""
+    """Return the usage of a node's storage in a time frame. Raises Refusal."""
     node, storage = api.cluster.nodes[call.node], api.cluster.storages.get(call.text("storage"))
     if storage is None:
         raise call.parameter_error(storage="No such storage.")

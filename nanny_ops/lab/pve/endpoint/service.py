@@ -1,4 +1,4 @@
-"""The calls about the services of a node."""
+"""Endpoints for the services of a node."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ VERBS = {"start": "srvstart", "stop": "srvstop", "restart": "srvrestart", "reloa
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with the services of a node."""
+    """Return the services of a node."""
     node = api.cluster.nodes[call.node]
     return api.shuffled([_row(service, node) for service in software.services(api.cluster.release)])
 
@@ -32,19 +32,19 @@ def _row(service: Service, node: Node) -> Row:
 
 
 def index(_api: Api, _call: Call) -> Any:
-    """Answer with what there is below a service."""
+    """Return the index of a service's path."""
     return [{"subdir": name} for name in ("state", *VERBS)]
 
 
 def state(api: Api, call: Call) -> Any:
-    """Answer with a service's status."""
+    """Return a service's status."""
     known = {service.name: service for service in software.services(api.cluster.release)}
     return _row(known[call.text("service")], api.cluster.nodes[call.node])
 
 
 def _changing(verb: str) -> Handler:
     def change(api: Api, call: Call) -> Any:
-        """Begin a task that starts, stops, restarts or reloads a service."""
+        """Start a task that starts, stops, restarts or reloads a service."""
         node, name = api.cluster.nodes[call.node], call.text("service")
 
         def work(_worker: Worker) -> None:

@@ -1,4 +1,4 @@
-"""The calls about a guest's snapshots; most errors appear only in the task."""
+"""Endpoints for a guest's snapshots; most errors appear only in the task."""
 
 from functools import partial
 from typing import Any
@@ -21,18 +21,18 @@ HELD_AFTER_ROLLBACK = 45.0
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with a guest's snapshots."""
+    """Return a guest's snapshots."""
     guest, reading = find_guest(api, call)
     return api.shuffled(snapshot.rows(guest, conf.digest(guest), running=reading.running))
 
 
 def index(_api: Api, _call: Call) -> Any:
-    """Answer with what there is below a snapshot."""
+    """Return the index of a snapshot's path."""
     return [{"cmd": "rollback"}, {"cmd": "config"}]
 
 
 def config(api: Api, call: Call) -> Any:
-    """Answer with the configuration that a snapshot holds."""
+    """Return the configuration that a snapshot holds."""
     return snapshot.existing(find_guest(api, call)[0], call.text("snapname"))
 
 
@@ -48,7 +48,7 @@ def describe(api: Api, call: Call) -> None:
 
 
 def create(api: Api, call: Call) -> Any:
-    """Begin a task that takes a snapshot."""
+    """Start a task that takes a snapshot."""
     snapshot.check_name(call.kind, call.text("snapname"))
     return power.begin(api, call, "snapshot", partial(_create, api, call))
 
@@ -77,7 +77,7 @@ def _cannot_save(guest: Guest, worker: Worker) -> None:
 
 
 def delete(api: Api, call: Call) -> Any:
-    """Begin a task that deletes a snapshot."""
+    """Start a task that deletes a snapshot."""
     return power.begin(api, call, "delsnapshot", partial(_delete, api, call))
 
 
@@ -99,7 +99,7 @@ def _delete(api: Api, call: Call, worker: Worker) -> None:
 
 
 def rollback(api: Api, call: Call) -> Any:
-    """Begin a task that rolls a guest back to a snapshot; a running one is stopped."""
+    """Start a task that rolls a guest back to a snapshot; a running one is stopped."""
     return power.begin(api, call, "rollback", partial(_rollback, api, call))
 
 
@@ -127,7 +127,7 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
 
 
 def _start_again(api: Api, call: Call, guest: Guest) -> None:
-    """Begin a second task that starts the guest; meanwhile nothing else can be done to its snapshots."""
+    """Start a second task that starts the guest; meanwhile nothing else can be done to its snapshots."""
     guest.busy_until = api.clock() + HELD_AFTER_ROLLBACK * api.tasks.pace.factor
 
     def work(worker: Worker) -> None:

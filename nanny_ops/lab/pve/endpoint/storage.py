@@ -1,4 +1,4 @@
-"""The calls about storages: their configuration, their status on a node, and their content."""
+"""Endpoints for storages: their configuration, their status on a node, and their content."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -15,7 +15,7 @@ _CONTENT = {"lxc": "rootdir", "qemu": "images"}
 
 
 def configurations(api: Api, call: Call) -> Any:
-    """Answer with the storages that the caller may see."""
+    """Return the storages that the caller may see."""
     storages = api.cluster.storages.values()
     digest = shape.digest(storages)
     seen = [storage for storage in storages if call.caller.may_any(f"/storage/{storage.name}", AUDIT_PRIVILEGES)]
@@ -24,7 +24,7 @@ def configurations(api: Api, call: Call) -> Any:
 
 
 def configuration(api: Api, call: Call) -> Any:
-    """Answer with one storage. Raises Refusal."""
+    """Return one storage. Raises Refusal."""
     name = call.text("storage")
     if name not in api.cluster.storages:
         raise Refusal(500, f"storage '{name}' does not exist")
@@ -32,7 +32,7 @@ def configuration(api: Api, call: Call) -> Any:
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Answer with a node's storages, by what they may hold and whether they are enabled there."""
+    """Return a node's storages, by what they may hold and whether they are enabled there."""
     node = api.cluster.nodes[call.node]
     rows = []
     for storage in api.cluster.storages.values():
@@ -52,12 +52,12 @@ def _find(api: Api, call: Call) -> Storage:
 
 
 def status(api: Api, call: Call) -> Any:
-    """Answer with the status of one storage on a node. Raises Refusal."""
+    """Return the status of one storage on a node. Raises Refusal."""
     return shape.storage_status(_find(api, call), api.cluster.nodes[call.node])
 
 
 def content(api: Api, call: Call) -> Any:
-    """Answer with what is on a storage, as far as the caller may use it. Raises Refusal."""
+    """Return what is on a storage, as far as the caller may use it. Raises Refusal."""
     storage = _find(api, call)
     kind, vmid = call.text("content"), call.number("vmid")
     rows = [*_disks(api, call, storage), *_others(api, call, storage)]

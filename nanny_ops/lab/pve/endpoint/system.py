@@ -1,4 +1,4 @@
-"""The calls about a node as a machine: time, names, hardware, subscription, its report."""
+"""Endpoints for a node as a machine: time, names, hardware, subscription, its report."""
 
 import hashlib
 from typing import Any
@@ -21,25 +21,25 @@ _PCI = (
 
 
 def time(api: Api, call: Call) -> Any:
-    """Answer with a node's time and its zone."""
+    """Return a node's time and its zone."""
     now = int(call.now)
     return {"time": now, "localtime": now, "timezone": api.cluster.nodes[call.node].timezone}
 
 
 def hosts(api: Api, call: Call) -> Any:
-    """Answer with a node's table of names."""
+    """Return a node's table of names."""
     node = api.cluster.nodes[call.node]
     text = f"127.0.0.1 localhost.localdomain localhost\n{node.ip} {node.name}.{DOMAIN} {node.name}\n"
     return {"data": text, "digest": hashlib.sha1(text.encode()).hexdigest()}
 
 
 def settings(_api: Api, _call: Call) -> Any:
-    """Answer with a node's own settings: there are none."""
+    """Return a node's own settings: there are none."""
     return {}
 
 
 def subscription(api: Api, call: Call) -> Any:
-    """Answer with a node's subscription."""
+    """Return a node's subscription."""
     node = api.cluster.nodes[call.node]
     serverid = hashlib.md5(node.name.encode()).hexdigest().upper()
     row: Row = {"status": node.subscription, "serverid": serverid if api.cluster.release == "8.4" else None}
@@ -49,7 +49,7 @@ def subscription(api: Api, call: Call) -> Any:
 
 
 def pci(_api: Api, _call: Call) -> Any:
-    """Answer with the PCI devices of a node."""
+    """Return the PCI devices of a node."""
     return [
         {
             "id": f"0000:00:{number:02x}.0",
@@ -68,24 +68,24 @@ def pci(_api: Api, _call: Call) -> Any:
 
 
 def nothing(_api: Api, _call: Call) -> Any:
-    """Answer that there is nothing of that kind."""
+    """Return an empty list."""
     return []
 
 
 def processors(api: Api, _call: Call) -> Any:
-    """Answer with the models of processors that machines can have."""
+    """Return the models of processors that machines can have."""
     known = software.processors(api.cluster.release)
     return api.shuffled([{"name": name, "vendor": vendor, "custom": 0} for name, vendor in known])
 
 
 def machines(api: Api, _call: Call) -> Any:
-    """Answer with the types of machines."""
+    """Return the types of machines."""
     known = software.machines(api.cluster.release)
     return [{"id": name, "type": kind, "version": version} for name, kind, version in known]
 
 
 def report(api: Api, call: Call) -> Any:
-    """Answer with a node's support report, as one text."""
+    """Return a node's support report, as one text."""
     node = api.cluster.nodes[call.node]
     lines = ["==== general system info ====", f"# hostname\n{node.name}", "# pveversion --verbose"]
     lines += [f"{package.name}: {package.version}" for package in software.packages(api.cluster.release)]
@@ -93,12 +93,12 @@ def report(api: Api, call: Call) -> Any:
 
 
 def firewall(_api: Api, _call: Call) -> Any:
-    """Answer with the firewall's settings: none are made."""
+    """Return the firewall's settings: none are made."""
     return {"digest": NOTHING}
 
 
 def replications(api: Api, call: Call) -> Any:
-    """Answer with the replication status of a node's guests, as far as the caller may see the guests."""
+    """Return the replication status of a node's guests, as far as the caller may see the guests."""
     cluster = api.cluster
     rows = []
     for job in cluster.replications.values():

@@ -1,4 +1,4 @@
-"""The calls about tasks, of one node and of all."""
+"""Endpoints for tasks, of one node and of all."""
 
 import time
 from typing import Any
@@ -12,7 +12,7 @@ ABORT_TIMEOUT = 5.0
 
 
 def task_list(api: Api, call: Call) -> Any:
-    """Answer with a page of a node's tasks, newest first; ``total`` is absent where nothing is found."""
+    """Return a page of a node's tasks, newest first; ``total`` is absent where nothing is found."""
     wanted = call.text("source", "archive")
     audits = call.caller.may(f"/nodes/{call.node}", "Sys.Audit")
     tasks = [task for task in api.tasks.of(call.node) if audits or task.belongs_to(call.caller.who)]
@@ -45,7 +45,7 @@ def _filtered(tasks: list[Task], call: Call) -> list[Task]:
 
 
 def cluster_tasks(api: Api, call: Call) -> Any:
-    """Answer with the last tasks of all nodes that the token may see."""
+    """Return the last tasks of all nodes that the token may see."""
     tasks = api.tasks.of_cluster(list(api.cluster.nodes))
     return [
         task.cluster_row()
@@ -62,17 +62,17 @@ def _task(api: Api, call: Call, privilege: str = "Sys.Audit") -> Task:
 
 
 def task_index(_api: Api, _call: Call) -> Any:
-    """Answer with what there is below a task."""
+    """Return the index of a task's path."""
     return [{"name": "status"}, {"name": "log"}]
 
 
 def task_status(api: Api, call: Call) -> Any:
-    """Answer with a task's status."""
+    """Return a task's status."""
     return _task(api, call).status()
 
 
 def task_log(api: Api, call: Call) -> Any:
-    """Answer with a page of a task's log."""
+    """Return a page of a task's log."""
     if call.flag("download"):
         text = "".join(f"{line}\n" for line in _task(api, call).log())
         task = api.tasks.find(call.node, call.text("upid"))

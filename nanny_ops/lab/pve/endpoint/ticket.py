@@ -20,12 +20,12 @@ PARTS = {
 
 
 def describe(_api: Api, _call: Call) -> Any:
-    """Answer with nothing; a form asks for it before it logs in."""
+    """Return nothing; a form asks for it before it logs in."""
     return
 
 
 def log_in(api: Api, call: Call) -> Any:
-    """Answer with a ticket for a user's password or older ticket. Raises PasswordWrong."""
+    """Return a ticket for a user's password or older ticket. Raises PasswordWrong."""
     userid = call.text("username")
     if realm := call.text("realm"):
         userid = f"{userid}@{realm}"
@@ -46,7 +46,7 @@ def _held(api: Api, userid: str, path: str, wanted: str) -> dict[str, int]:
 
 
 def verify(api: Api, call: Call) -> Any:
-    """Answer with nothing when a console's ticket is good. Raises PasswordWrong."""
+    """Return nothing when a console's ticket is good. Raises PasswordWrong."""
     if api.login.holder(call.text("vncticket"), call.now) != call.text("authid"):
         raise PasswordWrong
 

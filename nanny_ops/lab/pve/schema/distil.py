@@ -1,4 +1,4 @@
-"""Make the table of calls out of published schema files: ``python -m nanny_ops.lab.pve.schema.distil 8.4=FILE ...``.
+"""Create the table of calls out of published schema files: ``python -m nanny_ops.lab.pve.schema.distil 8.4=FILE ...``.
 
 Only facts are kept (paths, names, types, bounds, patterns, choices, privileges), no descriptions. Equal specifications
 of parameters are stored once and are referred to by number.

@@ -1,4 +1,4 @@
-"""The check of a call's parameters, with the sentences that Proxmox VE answers for each wrong one."""
+"""The check of a call's parameters, with the messages of Proxmox VE for each invalid one."""
 
 import re
 from collections.abc import Collection, Mapping

@@ -86,7 +86,7 @@ def _parts(path: str) -> list[str]:
 
 
 def _walk(node: Json, parts: list[str], leaf: str) -> Described | None:
-    """Go down, and where a fixed part leads nowhere try the variable one."""
+    """Descend the tree; if a fixed part has no match, try the variable one."""
     if not parts:
         described: Described | None = node.get(leaf)
         return described

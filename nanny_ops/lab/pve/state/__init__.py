@@ -1,1 +1,1 @@
-"""The state of one simulated installation: what is there, what may be done to it; nothing about HTTP."""
+"""The state of one simulated installation: its objects and their operations, without HTTP."""

@@ -1,4 +1,4 @@
-"""Who may do what: users, tokens, roles and the grants that bind them to paths."""
+"""Access control: users, tokens, roles and the grants that bind them to paths."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -80,7 +80,7 @@ class Access:
     )
 
     def __post_init__(self) -> None:
-        """Know the release's own roles and privileges."""
+        """Load the release's built-in roles and privileges."""
         self.special = built_in(self.release)
         self.known_privileges = frozenset(self.special["Administrator"])
 

@@ -162,7 +162,7 @@ class Power(Protocol):
         """Return a guest's current state."""
 
     def create(self, guest: Guest) -> None:
-        """Make the backend of a new guest. Raises MachineError."""
+        """Create the backend of a new guest. Raises MachineError."""
 
     def start(self, guest: Guest) -> None:
         """Start it. Raises MachineError."""
@@ -171,7 +171,7 @@ class Power(Protocol):
         """Stop it at once."""
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
-        """Ask it to end within ``timeout`` seconds; return whether it did."""
+        """Shut it down within ``timeout`` seconds; return whether it did."""
 
     def destroy(self, guest: Guest) -> None:
         """Remove it with its disk."""
@@ -204,7 +204,7 @@ class Records(Protocol):
 
 @dataclass
 class Figures:
-    """A backend that only records states, for virtual machines and for tests; ``clock`` gives seconds of the epoch."""
+    """A backend that only records states, for virtual machines and for tests; ``clock`` gives seconds since 1970."""
 
     clock: Clock
     since: dict[int, float] = field(default_factory=dict)
@@ -217,15 +217,15 @@ class Figures:
         return Reading(True, 100_000 + guest.vmid, max(0, int(self.clock() - since)), guest.memory * MIB * 2 // 5)
 
     def create(self, guest: Guest) -> None:
-        """Note that it does not run."""
+        """Record that it does not run."""
         self.since.pop(guest.vmid, None)
 
     def start(self, guest: Guest) -> None:
-        """Note that it runs."""
+        """Record that it runs."""
         self.since[guest.vmid] = self.clock()
 
     def stop(self, guest: Guest) -> None:
-        """Note that it does not."""
+        """Record that it does not."""
         self.since.pop(guest.vmid, None)
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:

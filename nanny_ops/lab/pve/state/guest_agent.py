@@ -98,7 +98,7 @@ class Programs:
     def start(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> int:
         """Start a program and return its PID. Raises Refusal where there is none of this name.
 
-        The real daemon's worker dies of the quotation marks in the agent's complaint: an empty answer after 5 s.
+        The real daemon's worker crashes on the quotation marks in the agent's error: an empty answer after 5 s.
         """
         if not argv or not self.inside.has(guest, argv[0]):
             raise Refusal(596, "Broken pipe", delay=5.0)

@@ -30,7 +30,7 @@ class BackupJob:
 
 @dataclass(frozen=True)
 class Replication:
-    """One replication of a guest's disks to another node; times in seconds of the epoch, ``error`` of the last try."""
+    """One replication of a guest's disks to another node; times in seconds since 1970, ``error`` of the last try."""
 
     vmid: int
     number: int

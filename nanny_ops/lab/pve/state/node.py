@@ -1,4 +1,4 @@
-"""Nodes: what they are made of, and what is wrong with them."""
+"""Nodes: their hardware and their faults."""
 
 from dataclasses import dataclass, field
 

@@ -32,7 +32,7 @@ class Clock(Protocol):
 
 
 class Interrupted(Exception):
-    """Somebody aborted the task."""
+    """The task was aborted."""
 
 
 class Pace(Protocol):
@@ -69,7 +69,7 @@ class FastPace:
 
 @dataclass
 class Task:
-    """One task; times in seconds of the epoch. ``exitstatus`` is ``OK`` or the error's text, empty while it runs."""
+    """One task; times in seconds since 1970. ``exitstatus`` is ``OK`` or the error's text, empty while it runs."""
 
     upid: str
     node: str
@@ -150,7 +150,7 @@ class Task:
 
 @dataclass(frozen=True)
 class Worker:
-    """What the work of a task may do to it."""
+    """The interface through which a task's work logs and waits."""
 
     task: Task
     pace: Pace
@@ -166,7 +166,7 @@ class Worker:
         self.log(f"WARN: {line}")
 
     def spend(self, seconds: float) -> None:
-        """Let simulated work take time. Raises Interrupted when somebody aborts the task."""
+        """Wait for simulated work. Raises Interrupted when somebody aborts the task."""
         self.pace.wait(seconds, self.task.interrupted)
         if self.task.interrupted.is_set():
             raise Interrupted
@@ -236,7 +236,7 @@ class Tasks:
             self._pool.shutdown(wait=True, cancel_futures=True)
 
     def spawn(self, work: Callable[[], None]) -> None:
-        """Run a function beside the calls, as a task's work is."""
+        """Run a function in the background, like a task."""
         if self.conduct is not None:
             self.conduct(work)
             return
