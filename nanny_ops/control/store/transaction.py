@@ -1,16 +1,19 @@
 """What a service may do within a transaction."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Any, TypeVar, cast
 
-from sqlalchemy import ColumnElement, Connection, Executable, Select, Table, func, select
+from sqlalchemy import ColumnElement, Connection, Executable, Insert, Select, Table, func, select
 
 from nanny_ops.control.store.audit_actor import SYSTEM, Caller
 
 T = TypeVar("T")
 K = TypeVar("K", bound=tuple[Any, ...])
+#: Rows for which it pays to compile a statement again.
+MANY_ROWS = 100
 
 
 @dataclass
@@ -93,7 +96,7 @@ class Tx:
         try:
             yield
             for statement, rows in self._held.values():
-                self.connection.execute(statement, rows)
+                _execute_many(self.connection, statement, rows)
         finally:
             last, self._held, self._last = self._last, None, {}
             if not self.only_reads:
@@ -112,6 +115,23 @@ class Tx:
         ``of`` locks the rows of one table of a join. Only PostgreSQL needs this; SQLite has one writer.
         """
         return query if self.only_reads else query.with_for_update(skip_locked=pass_over, of=of)
+
+
+def _execute_many(connection: Connection, statement: Executable, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Convert many new rows for SQLite by columns: row by row it takes half as long as storing them."""
+    if len(rows) >= MANY_ROWS and connection.dialect.name == "sqlite" and isinstance(statement, Insert):
+        dialect = connection.dialect
+        compiled = statement.compile(dialect=dialect, column_keys=list(rows[0]))
+        names = compiled.positiontup or []
+        if set(names) == set(rows[0]):  # the statement adds no values or defaults of its own
+            columns = []
+            for name in names:
+                convert = compiled.binds[name].type.dialect_impl(dialect).bind_processor(dialect)
+                values = map(itemgetter(name), rows)
+                columns.append(map(convert, values) if convert else values)
+            connection.exec_driver_sql(compiled.string, list(zip(*columns, strict=True)))
+            return
+    connection.execute(statement, rows)
 
 
 def has_prefix(column: ColumnElement[str], kind: str, typed: str) -> ColumnElement[bool]:

@@ -1,10 +1,13 @@
 """Rows of many orders are written together, and what only reads asks for nothing twice."""
 
+from typing import Any
+
 import pytest
-from sqlalchemy import bindparam, func, insert, select
+from sqlalchemy import JSON, Boolean, Column, Integer, MetaData, String, Table, bindparam, func, insert, select
 
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.tables import revoked_tokens
+from nanny_ops.control.store.transaction import MANY_ROWS
 
 ADD = insert(revoked_tokens).values(jti=bindparam("jti"), expires_at=1)
 
@@ -77,3 +80,22 @@ def test_the_cache_outlives_a_block_only_where_nothing_is_written(database: Data
         return [tx.cached(("inside",)), tx.cached(("outside",))]
 
     assert (database.read_now(cached), database.write_now(cached)) == (["kept", "kept"], [None, None])
+
+
+@pytest.mark.parametrize("default", [None, "given"])
+def test_many_rows_are_stored_as_single_ones_are(database: Database, default: str | None) -> None:
+    columns = Column("number", Integer), Column("flag", Boolean), Column("body", JSON)
+    table = Table("many", MetaData(), *columns, Column("word", String(8), default=default))
+    add = insert(table)
+
+    def write(tx: Tx) -> list[tuple[Any, ...]]:
+        table.create(tx.connection)
+        with tx.together():
+            for number in range(MANY_ROWS):
+                tx.execute(add, {"body": {"a": [number]} if number else None, "number": number, "flag": number > 1})
+        found = [tuple(row) for row in tx.connection.execute(select(table).order_by(table.c.number))]
+        table.drop(tx.connection)
+        return found
+
+    expected = [(number, number > 1, {"a": [number]} if number else None, default) for number in range(MANY_ROWS)]
+    assert database.write_now(write) == expected
