@@ -53,8 +53,11 @@ def debian_version(version: str) -> str:
     return re.sub(r"\.?(a|b|rc|dev)([0-9]+)$", r"~\1\2", version)
 
 
-def build(version: str, epoch: int, target: Path, architecture: str, cache: Path = CACHE) -> Path:
-    """Write the package of a version into the directory ``target`` and return its file. Raises MachineError."""
+def build(version: str, epoch: int, target: Path, architecture: str, cache: Path = CACHE, compression: int = 6) -> Path:
+    """Write the package of a version into the directory ``target`` and return its file. Raises MachineError.
+
+    ``compression`` is xz's level, from 0 to 9; packing takes most of the time.
+    """
     target.mkdir(parents=True, exist_ok=True)
     file = target / f"{AGENT.name}_{debian_version(version)}_{architecture}.deb"
     with tempfile.TemporaryDirectory(prefix="nanny-package-") as scratch:
@@ -64,8 +67,8 @@ def build(version: str, epoch: int, target: Path, architecture: str, cache: Path
         _lay_out_control(tree, version, architecture)
         _settle(tree, epoch)
         clean = ["env", f"SOURCE_DATE_EPOCH={epoch}", "LC_ALL=C.UTF-8"]
-        pack = ["dpkg-deb", "--root-owner-group", "--threads-max=1", "-Zxz", "--build", str(tree), str(file)]
-        must([*clean, *pack], _BUILD_DEADLINE)
+        pack = ["dpkg-deb", "--root-owner-group", "--threads-max=1", "-Zxz", f"-z{compression}"]
+        must([*clean, *pack, "--build", str(tree), str(file)], _BUILD_DEADLINE)
     return file
 
 

@@ -16,6 +16,7 @@ from playwright.sync_api import Browser, Page
 from nanny_ops.control.web.router import router
 from tests.browser import PATIENCE, chromium
 from tests.integration.control.conftest import PASSWORD
+from tests.tiers import is_full
 
 __all__ = ["chromium"]
 
@@ -72,22 +73,28 @@ def fits(page: Page) -> bool:
 
 
 def check_page(page: Page, name: str) -> None:
-    """Save screenshots in light and dark, wide and on a phone; run axe in each color scheme and each width."""
-    found, session = [], page.context.new_cdp_session(page)
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
+    """Check the width, and run axe, in each color scheme and each width; ``./run test full`` saves screenshots."""
+    found = []
     CHECKED.add(route_of(page.url))
     for size, scheme in (("phone", "light"), ("phone", "dark"), ("wide", "dark"), ("wide", "light")):
         page.set_viewport_size(WIDE if size == "wide" else PHONE)
         page.emulate_media(color_scheme=scheme)
-        area = session.send("Page.getLayoutMetrics")["cssContentSize"]
-        area |= {"height": min(area["height"], 2000), "scale": 1}
-        options = {"clip": area, "captureBeyondViewport": True, "optimizeForSpeed": True}
-        taken = session.send("Page.captureScreenshot", options)
-        (SCREENSHOTS / f"{name}-{size}-{scheme}.png").write_bytes(base64.b64decode(taken["data"]))
+        if is_full():
+            _save_screenshot(page, SCREENSHOTS / f"{name}-{size}-{scheme}.png")
         found += [] if fits(page) else [f"{size}: the page is wider than the screen"]
         if (size, scheme) in {("phone", "dark"), ("wide", "light")}:
             found += [f"{size}, {scheme}: {violation}" for violation in violations(page, size == "phone")]
     assert not found, "\n".join([name, *found])
+
+
+def _save_screenshot(page: Page, file: Path) -> None:
+    session = page.context.new_cdp_session(page)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    area = session.send("Page.getLayoutMetrics")["cssContentSize"]
+    area |= {"height": min(area["height"], 2000), "scale": 1}
+    options = {"clip": area, "captureBeyondViewport": True, "optimizeForSpeed": True}
+    taken = session.send("Page.captureScreenshot", options)
+    file.write_bytes(base64.b64decode(taken["data"]))
 
 
 def violations(page: Page, layout_only: bool = False) -> list[str]:

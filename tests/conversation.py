@@ -50,7 +50,10 @@ def plane(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory)
         pytestconfig.add_cleanup(server.stop)
         server.start()
         pytestconfig.stash[_PLANE] = server
-    return pytestconfig.stash[_PLANE]
+    server = pytestconfig.stash[_PLANE]
+    # The agent would be offline 15 minutes after the first test.
+    server.in_store(lambda tx: agents.change(tx, "a1", last_seen=micros(now())))
+    return server
 
 
 @pytest.fixture

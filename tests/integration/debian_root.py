@@ -17,6 +17,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from tests.lab_fixtures import need_real_containers
+from tests.tiers import is_full
 
 ALL = sorted(deb.name for deb in OFFERED)
 RELEASES = {"bullseye": ["sh"], "bookworm": ["/busybox", "ash"], "trixie": ["bash"]}
@@ -87,13 +88,24 @@ def _image(suite: str) -> Path:
     return demo_guest.prepared_image(cache, base=base)
 
 
-@pytest.fixture(params=list(RELEASES))
+@pytest.fixture(params=list(RELEASES) if is_full() else ["bookworm"])
 def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
+    """Debian 12, and in ``./run test full`` each Debian."""
+    yield from _laid(request.param, tmp_path)
+
+
+@pytest.fixture(params=list(RELEASES))
+def each_root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
+    """Each Debian, in every run."""
+    yield from _laid(request.param, tmp_path)
+
+
+def _laid(suite: str, tmp_path: Path) -> Iterator[Root]:
     need_real_containers()
     place = tmp_path / "root"
-    lay_image(_image(request.param), place)
+    lay_image(_image(suite), place)
     try:
-        one = Root(place, RELEASES[request.param])
+        one = Root(place, RELEASES[suite])
         (place / "root/apt.sh").write_bytes(assembled("apt.sh"))
         (place / "busybox").write_bytes(Path("/usr/bin/busybox").read_bytes())
         (place / "busybox").chmod(0o755)

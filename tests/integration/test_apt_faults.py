@@ -1,4 +1,4 @@
-"""Repositories that change their name or lack a package, hooks that fail, broken dependencies; on each Debian."""
+"""Repositories that change their name or lack a package, hooks that fail, broken dependencies."""
 
 import pytest
 

@@ -5,8 +5,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from xdist.remote import Producer
-from xdist.scheduler import LoadScopeScheduling
 
 from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.demo_guest import prepared_image
@@ -19,10 +17,8 @@ from release.wheel import architecture
 from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, make_server
 from tests.machines.agent_node import CODE, GUEST_IMAGE, AgentNode
+from tests.tiers import SUITES, is_full, suite_of
 
-SUITES = ("bookworm", "trixie")
-#: The modules that share the machines of :func:`node`.
-SHARED = ("test_launcher.py", "test_units.py")
 #: When the package was made, in seconds of the epoch; any time will do.
 EPOCH = 1_760_000_000
 
@@ -34,38 +30,20 @@ def need_machines() -> None:
         pytest.fail(reason) if os.environ.get("CI") == "true" else pytest.skip(reason)
 
 
-class ByMachine(LoadScopeScheduling):
-    """Keeps the tests of one machine in one process; the groups of xdist itself do not reach names in pytest 9."""
-
-    def _split_scope(self, nodeid: str) -> str:
-        module = nodeid.partition("::")[0].rpartition("/")[2]
-        return f"{'node' if module in SHARED else module} {suite_of(nodeid)}"
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ByMachine:
-    """Share the work between processes by machines."""
-    return ByMachine(config, log)
-
-
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out on the newer Debian what ``./run test full`` alone runs there, and what one Debian proves."""
-    full = os.environ.get("NANNY_TEST_FULL") == "true"
-    twice = [item for item in items if suite_of(item.nodeid) == SUITES[1] and not _wanted(item, full=full)]
+    twice = [item for item in items if suite_of(item.nodeid) == SUITES[1] and not _wanted(item)]
     if twice:
         config.hook.pytest_deselected(items=twice)
         items[:] = [item for item in items if item not in twice]
 
 
-def _wanted(item: pytest.Item, *, full: bool) -> bool:
-    if full:
+def _wanted(item: pytest.Item) -> bool:
+    if not item.nodeid.startswith("tests/machines/"):
+        return True
+    if is_full():
         return item.get_closest_marker("one_debian") is None
     return item.get_closest_marker("each_debian") is not None
-
-
-def suite_of(nodeid: str) -> str:
-    """Return the Debian whose machine a test is for, empty where it is for no certain one."""
-    return next((suite for suite in SUITES if suite in nodeid.partition("[")[2]), "")
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -78,7 +56,7 @@ def _no_abandoned_machines() -> None:
 @pytest.fixture(scope="session")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The package of what is being tested."""
-    return build(version_of(), EPOCH, tmp_path_factory.mktemp("package"), architecture())
+    return build(version_of(), EPOCH, tmp_path_factory.mktemp("package"), architecture(), compression=0)
 
 
 @pytest.fixture(scope="module")

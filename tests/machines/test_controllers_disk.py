@@ -17,10 +17,11 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.package import build
 from release.wheel import architecture
 from tests.integration.control.conftest import Server, sign_in
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.playbook import COLLECTIONS, Controller
 from tests.machines.tls_door import TlsDoor
+from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
 #: Written and deleted at once, to see that the search finds what is deleted; and sent to a module that becomes a file.

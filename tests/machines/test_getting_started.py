@@ -21,8 +21,9 @@ from nanny_ops.lab.testbed import Testbed
 from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
 from tests.house.tree import ROOT
 from tests.machines.admin_terminal import Answer, Terminal
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
 from tests.machines.documented_commands import CLONE, Command, pattern, read
+from tests.tiers import SUITES
 
 # The packages are built on the way, and the first test may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(1800)]

@@ -13,7 +13,8 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.machine_lab import MachineLab
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.machines.agent_node import PYTHON, AgentNode
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
+from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 TOKEN = "/etc/nanny-ops/pve-job-token"

@@ -46,7 +46,7 @@ POLICY = 'modes = ["dry-run", "apply"]\ntargets = ["host"]\n'
 @pytest.fixture(scope="module")
 def packages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     folder = tmp_path_factory.mktemp("packages")
-    return {version: build(version, EPOCH, folder, architecture()) for version in (OLD, NEW)}
+    return {version: build(version, EPOCH, folder, architecture(), compression=0) for version in (OLD, NEW)}
 
 
 @dataclass

@@ -25,7 +25,7 @@ def root(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     need_machines()
     home = tmp_path_factory.mktemp("bullseye")
     files = [build_deb(deb, home / "debs") for deb in HAS]
-    files.append(build("9.0.0", 1_760_000_000, home / "debs", architecture()))
+    files.append(build("9.0.0", 1_760_000_000, home / "debs", architecture(), compression=0))
     lay_image(debian_image(cache_dir(dict(os.environ)), suite="bullseye"), home / "root")
     try:
         for file in files:

@@ -20,9 +20,10 @@ from release.wheel import MACHINES, architecture
 from release.wheelhouse import build as build_wheelhouse
 from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, sign_in
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
 from tests.machines.playbook import Controller, Play
 from tests.machines.tls_door import TlsDoor
+from tests.tiers import SUITES
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]

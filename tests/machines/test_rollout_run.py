@@ -24,9 +24,10 @@ from release.wheelhouse import build as build_wheelhouse
 from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_playbook_api import order
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.tls_door import TlsDoor
+from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
 EPOCH = 1_760_000_000

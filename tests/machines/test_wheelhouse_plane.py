@@ -15,7 +15,8 @@ from release.archive import unpack
 from release.product import CONTROL_PLANE
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
-from tests.machines.conftest import SUITES, need_machines
+from tests.machines.conftest import need_machines
+from tests.tiers import SUITES
 
 # The first one may have to make the image and to fetch seventy megabytes of wheels.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import ssl
 import subprocess
 import sys
 import time
@@ -14,6 +15,8 @@ from typing import Any
 
 import httpx
 import pytest
+from argon2 import PasswordHasher
+from argon2.profiles import CHEAPEST
 
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.services import user as users
@@ -24,6 +27,8 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships
 from nanny_ops.control.store.tables import teams as team_table
 from nanny_ops.protocol.clock import micros, now
+from tests.forked_server import ForkedServer
+from tests.tiers import is_full
 
 PASSWORD = "correct horse battery staple"
 ROLES = ("admin", "operator", "viewer")
@@ -32,6 +37,10 @@ STRANGER = "stranger"
 #: Seconds until it is ready: three on a quiet core, many more where others keep all cores busy.
 START = 60
 STOP = 30
+#: Seconds for an answer; the first of a section loads its routes.
+ANSWER = 60
+#: For clients of plain HTTP: by default httpx loads all public authorities for each client, which takes 40 ms.
+NO_AUTHORITIES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 @dataclass
@@ -41,7 +50,9 @@ class Server:
     data_dir: Path
     env: dict[str, str] = field(default_factory=dict)
     port: int = 0
-    _process: "subprocess.Popen[bytes] | None" = None
+    #: Start the installed program even where a fork would do.
+    installed: bool = False
+    _process: "subprocess.Popen[bytes] | ForkedServer | None" = None
 
     @property
     def url(self) -> str:
@@ -72,7 +83,12 @@ class Server:
         env |= {"NANNY_DATA_DIR": str(self.data_dir), "NANNY_RATE_LIMITS": "off", **self.env}
         with self.log_file.open("ab") as log:
             began = log.tell()
-            self._process = subprocess.Popen([program, "serve", "--port", str(self.port)], env=env, stderr=log)
+            arguments = ["serve", "--port", str(self.port)]
+            # Python and its libraries read other variables when they are loaded.
+            if self.installed or is_full() or any(not name.startswith("NANNY_") for name in self.env):
+                self._process = subprocess.Popen([program, *arguments], env=env, stderr=log)
+            else:
+                self._process = ForkedServer(arguments, env, self.log_file)
         deadline = time.monotonic() + START
         while not self._is_ready(began):
             if self._process.poll() is not None or time.monotonic() > deadline:
@@ -116,7 +132,7 @@ class Server:
             return False
         self.port = int(found.group(1))
         with contextlib.suppress(httpx.TransportError):
-            return httpx.get(f"{self.url}/health", timeout=5).status_code == 200
+            return httpx.get(f"{self.url}/health", timeout=5, verify=NO_AUTHORITIES).status_code == 200
         return False
 
 
@@ -133,7 +149,7 @@ def make_server(data_dir: Path, **env: str) -> Server:
 
 
 def _people(tx: Tx) -> None:
-    hashed = users.hash_password(PASSWORD)
+    hashed = PasswordHasher.from_parameters(CHEAPEST).hash(PASSWORD)  # a real one costs each sign-in 0.2 s
     for role in ROLES:
         users.add(tx, email(role), role, hashed, now())
     stranger = users.add(tx, email(STRANGER), "operator", hashed, now())
@@ -149,14 +165,17 @@ def email(role: str) -> str:
 
 def sign_in(server: Server, role: str) -> httpx.Client:
     """Return a client that is signed in as the person of a role; close it after use."""
-    answer = httpx.post(f"{server.url}/api/auth/login", json={"email": email(role), "password": PASSWORD}, timeout=10)
+    login = {"email": email(role), "password": PASSWORD}
+    answer = httpx.post(f"{server.url}/api/auth/login", json=login, timeout=ANSWER, verify=NO_AUTHORITIES)
     answer.raise_for_status()
     return client_of(server, answer.json()["access_token"])
 
 
 def client_of(server: Server, token: str) -> httpx.Client:
     """Return a client that carries a token; close it after use."""
-    return httpx.Client(base_url=server.url, headers={"Authorization": f"Bearer {token}"}, timeout=20)
+    return httpx.Client(
+        base_url=server.url, headers={"Authorization": f"Bearer {token}"}, timeout=ANSWER, verify=NO_AUTHORITIES
+    )
 
 
 @dataclass(frozen=True)
@@ -170,7 +189,7 @@ class Agent:
 
 def enrol_by(server: Server, person: httpx.Client, hostname: str, **fields: Any) -> Agent:
     """Take an agent through the device flow; ``fields`` go into the register request."""
-    with httpx.Client(base_url=server.url, timeout=20) as http:
+    with httpx.Client(base_url=server.url, timeout=ANSWER, verify=NO_AUTHORITIES) as http:
         started = http.post("/api/auth", json={"action": "device-auth-start", "hostname": hostname}).json()
         allow = {"action": "authorize", "user_code": started["user_code"]}
         person.post("/api/auth", json=allow).raise_for_status()
@@ -185,6 +204,7 @@ def enrol_by(server: Server, person: httpx.Client, hostname: str, **fields: Any)
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """One control plane for all tests of this process; tests keep apart by enrolling agents of their own."""
     running = make_server(tmp_path_factory.mktemp("control") / "data")
+    running.installed = True
     running.start()
     yield running
     running.stop()
@@ -221,7 +241,7 @@ def stranger(server: Server) -> Iterator[httpx.Client]:
 @pytest.fixture(scope="session")
 def anonymous(server: Server) -> Iterator[httpx.Client]:
     """A client without a token."""
-    with httpx.Client(base_url=server.url, timeout=20) as client:
+    with httpx.Client(base_url=server.url, timeout=ANSWER, verify=NO_AUTHORITIES) as client:
         yield client
 
 

@@ -1,0 +1,52 @@
+"""What ``./run test full`` adds, and how the tests of one run are shared among processes."""
+
+import os
+
+import pytest
+from xdist.remote import Producer
+from xdist.scheduler import LoadScopeScheduling
+
+#: The Debians of whole machines.
+SUITES = ("bookworm", "trixie")
+#: The modules that share the machines of the fixture ``node``.
+SHARED = ("tests/machines/test_launcher.py", "tests/machines/test_units.py")
+#: Many short tests that never wait. They come last, so that all processes end at the same time.
+FAULTS = "tests/integration/faults/"
+
+
+def is_full() -> bool:
+    """Return whether this run is ``./run test full``."""
+    return os.environ.get("NANNY_TEST_FULL") == "true"
+
+
+def suite_of(nodeid: str) -> str:
+    """Return the Debian whose machine a test is for, empty where it is for no certain one."""
+    return next((suite for suite in SUITES if suite in nodeid.partition("[")[2]), "")
+
+
+def group_of(nodeid: str) -> str:
+    """Return the name of the tests that run in one process with this one, because they share servers or machines."""
+    module = nodeid.partition("::")[0]
+    if module.startswith(FAULTS):
+        return nodeid.partition("-")[0]  # the seeds of one schedule
+    if module.startswith("tests/machines/"):
+        return f"{'node' if module in SHARED else module} {suite_of(nodeid)}"
+    return module
+
+
+class ByGroup(LoadScopeScheduling):
+    """Hands out whole groups; the groups of xdist itself do not reach names in pytest 9."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        return group_of(nodeid)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ByGroup:
+    """Share the work between processes by groups."""
+    return ByGroup(config, log)
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Put the fault injection last."""
+    items.sort(key=lambda item: item.nodeid.startswith(FAULTS))
