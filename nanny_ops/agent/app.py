@@ -180,37 +180,37 @@ async def _serve(settings: Settings, dependencies: Dependencies, stop: asyncio.E
     with lock.hold(settings.state_dir):
         if not static_token(settings):
             TokenStore(settings.token_path).load()
-        kept = dependencies.open_spool(settings.state_dir / spool.NAME, cap=settings.spool_metrics_cap)
+        db = dependencies.open_spool(settings.state_dir / spool.NAME, cap=settings.spool_metrics_cap)
         try:
             facts = await dependencies.machine.do(DescribeHost())
             _store_proxmox_access(settings, facts)
             await _start_pending_guests(settings)
             dependencies.notify(readiness.READY)
             while not stop.is_set():
-                await _run_session(settings, dependencies, kept, facts, stop)
+                await _run_session(settings, dependencies, db, facts, stop)
         finally:
-            kept.close()
+            db.close()
 
 
 async def _run_session(
-    settings: Settings, dependencies: Dependencies, kept: Spool, facts: HostFacts, stop: asyncio.Event
+    settings: Settings, dependencies: Dependencies, db: Spool, facts: HostFacts, stop: asyncio.Event
 ) -> None:
     static = make_static_token(settings, dependencies) if static_token(settings) else None
     identity: Tokens | StaticToken | None = static
     try:
         if static is not None and not static.agent_id and not await _await_identification(static, dependencies, stop):
             return
-        session = _Session(settings, dependencies, kept, facts, static)
+        session = _Session(settings, dependencies, db, facts, static)
         identity = session.tokens
-        refused = "" if not await session.run(stop) else "the control plane refuses it"
+        reason = "" if not await session.run(stop) else "the control plane refuses it"
     except IdentityRefused as error:
-        refused = error.message
-    if refused and identity is not None:
+        reason = error.message
+    if reason and identity is not None:
         action = "run nanny-agent register --force" if static is None else "give it another static token"
         log.error(
             "event=identity_refused agent_id=%s reason=%r action='%s; nothing is sent until then'",
             identity.agent_id or "unknown",
-            refused,
+            reason,
             action,
         )
         await _await_new_identity(identity, dependencies, stop)
@@ -244,12 +244,12 @@ async def _await_identification(static: StaticToken, dependencies: Dependencies,
     return False
 
 
-async def _await_new_identity(refused: Tokens | StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> None:
+async def _await_new_identity(tokens: Tokens | StaticToken, dependencies: Dependencies, stop: asyncio.Event) -> None:
     """Wait, without sending requests, until this machine gets a new identity, possibly under the same name."""
-    mark = refused.mark
+    mark = tokens.mark
     while not stop.is_set():
         await first_of(stop.wait(), dependencies.sleep(WATCH))
-        token = refused.peek()
+        token = tokens.peek()
         if token is not None and token != mark:
             log.info("event=identity_replaced agent_id=%s", token[0] or "unknown")
             return
@@ -259,7 +259,7 @@ class _Session:
     """The components that run while one identity is valid."""
 
     def __init__(
-        self, settings: Settings, dependencies: Dependencies, kept: Spool, facts: HostFacts, static: StaticToken | None
+        self, settings: Settings, dependencies: Dependencies, db: Spool, facts: HostFacts, static: StaticToken | None
     ) -> None:
         self._client = make_client(settings, dependencies)
         policy_file = policy.find(settings.policy_file)
@@ -290,11 +290,11 @@ class _Session:
             proxmox_read=note,
             process=dependencies.process,
         )
-        self._trial = partial(watch, dependencies.machine, dependencies.process, self._client.heard, dependencies.sleep)
-        self._worker = Worker(context, kept)
-        self._sender = ReportSender(self._client, kept, now=dependencies.now)
+        self._trial = partial(watch, context.machine, dependencies.process, self._client.connected, dependencies.sleep)
+        self._worker = Worker(context, db)
+        self._sender = ReportSender(self._client, db, now=dependencies.now)
         collectors = [collector(context) for collector in COLLECTORS]
-        self._schedule = offline_schedule.OfflineScheduler(context, kept, self._worker, settings)
+        self._schedule = offline_schedule.OfflineScheduler(context, db, self._worker, settings)
         self._policy = PolicyWatch(context, settings.policy_file, [self._worker, self._schedule, *collectors])
         self._link = Link(
             self._client,

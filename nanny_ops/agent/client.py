@@ -91,7 +91,7 @@ class ApiClient:
         self.tokens: TokenSource | None = None
         self.refused = asyncio.Event()
         #: Set by the first successful authenticated request.
-        self.heard = asyncio.Event()
+        self.connected = asyncio.Event()
         self._sleep, self._random = sleep, random
         loopback = is_loopback(urlsplit(self.url).hostname or "")
         self._http = httpx.AsyncClient(
@@ -151,7 +151,7 @@ class ApiClient:
             else:
                 if 200 <= status < 300:
                     if auth:
-                        self.heard.set()
+                        self.connected.set()
                     return Response(status, answer)
                 wait = backoff.retry_after(headers)
                 refusal = self._to_error(method, path, status, answer, wait)
@@ -289,9 +289,9 @@ class _Head:
         self._file, self._left = file, cap
 
     def read(self, size: int) -> bytes:
-        piece: bytes = self._file.read(min(size, self._left))
-        self._left -= len(piece)
-        return piece
+        chunk: bytes = self._file.read(min(size, self._left))
+        self._left -= len(chunk)
+        return chunk
 
 
 def _field(part: Part, stack: contextlib.ExitStack) -> tuple[str, tuple[str | None, Any, str]]:
@@ -306,13 +306,13 @@ def _field(part: Part, stack: contextlib.ExitStack) -> tuple[str, tuple[str | No
 
 
 async def _body(response: httpx.Response) -> bytes:
-    pieces, size = [], 0
-    async for piece in response.aiter_bytes():
-        size += len(piece)
+    chunks, size = [], 0
+    async for chunk in response.aiter_bytes():
+        size += len(chunk)
         if size > MAX_RESPONSE_BYTES:
             raise TooLarge(f"The control plane's response is larger than {MAX_RESPONSE_BYTES} bytes.")
-        pieces.append(piece)
-    return b"".join(pieces)
+        chunks.append(chunk)
+    return b"".join(chunks)
 
 
 def make_tls_context(ca_file: str = "", pin_sha256: str = "") -> ssl.SSLContext:

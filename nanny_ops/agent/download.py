@@ -80,20 +80,20 @@ class Download:
         raise Refused(Outcome.REFUSED, error.message) from error
 
     async def _resume(self, url: str, target: Path, have: int, size: int) -> None:
-        async with self._client.download(url, have) as (status, pieces):
+        async with self._client.download(url, have) as (status, chunks):
             with target.open("ab") as file:
                 if status == 200:  # the server does not support ranges and starts over
                     have = file.truncate(0)
-                await self._receive(file, pieces, have, size)
+                await self._receive(file, chunks, have, size)
 
-    async def _receive(self, file: BinaryIO, pieces: AsyncIterator[bytes], have: int, size: int) -> None:
+    async def _receive(self, file: BinaryIO, chunks: AsyncIterator[bytes], have: int, size: int) -> None:
         since, mark = self._now(), have
-        async for piece in pieces:
-            have += len(piece)
+        async for chunk in chunks:
+            have += len(chunk)
             if have > size:
                 file.truncate(0)
                 raise Refused(Outcome.CHECKSUM_MISMATCH, f"Received more than the {size} bytes expected.")
-            file.write(piece)
+            file.write(chunk)
             if self._now() - since >= WINDOW:
                 if have - mark < MIN_BYTES:
                     raise Unreachable(f"Only {have - mark} bytes were received in {WINDOW.seconds} s.")
@@ -110,8 +110,8 @@ def _size(target: Path) -> int:
 def _too_short(target: Path, have: int, size: int) -> Refused:
     """Delete an archive that is shorter than announced, and return the error."""
     target.unlink(missing_ok=True)
-    sentence = f"The archive ends after {have} of the {size} bytes expected; it was not unpacked."
-    return Refused(Outcome.CHECKSUM_MISMATCH, sentence)
+    message = f"The archive ends after {have} of the {size} bytes expected; it was not unpacked."
+    return Refused(Outcome.CHECKSUM_MISMATCH, message)
 
 
 def _check(target: Path, sha256: str) -> None:
@@ -119,5 +119,5 @@ def _check(target: Path, sha256: str) -> None:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     if digest != sha256:
         target.unlink()
-        sentence = f"The archive's SHA-256 is {digest}, but {sha256[:64]} was ordered; it was not unpacked."
-        raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)
+        message = f"The archive's SHA-256 is {digest}, but {sha256[:64]} was ordered; it was not unpacked."
+        raise Refused(Outcome.CHECKSUM_MISMATCH, message)

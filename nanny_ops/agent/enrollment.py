@@ -296,9 +296,9 @@ class DeviceFlow:
         """Return the new identity. Raises AccessDenied, ExpiredToken, Rejected, Unreachable."""
         started = (await self._post(claims)).read(DeviceAuthStarted)
         self._show(started)
-        ends = self._clock() + timedelta(seconds=started.expires_in)
+        deadline = self._clock() + timedelta(seconds=started.expires_in)
         interval = max(1, started.interval)
-        while self._clock() < ends:
+        while self._clock() < deadline:
             await self._sleep(interval)
             try:
                 answer = (await self._post(register(started.device_code))).read(TokenAnswer)

@@ -16,9 +16,9 @@ from nanny_ops.errors import NannyError, Rejected, Unreachable
 from nanny_ops.protocol.operation import OpenOperations
 from nanny_ops.protocol.realtime import (
     CHANNELS,
-    GUIDE_CHANNELS,
     RELEASED_CHANNELS,
     SILENCE,
+    V1_CHANNELS,
     About,
     Connected,
     Question,
@@ -159,7 +159,7 @@ class Link:
                     raise
             else:
                 return
-        await self._bind(greeting, GUIDE_CHANNELS)
+        await self._bind(greeting, V1_CHANNELS)
 
     async def _bind(self, greeting: Connected, channels: Sequence[str]) -> None:
         await self._client.request("POST", PATH, body=Subscribe(clientId=greeting.clientId, subscriptions=[*channels]))

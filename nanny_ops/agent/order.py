@@ -126,7 +126,7 @@ class OrderSession(Protocol):
     def held(self) -> AbstractAsyncContextManager[None]:
         """Renew the lease while the block runs; a cancellation received meanwhile sets ``cancelled``."""
 
-    async def remark(self, sentence: str) -> None:
+    async def remark(self, text: str) -> None:
         """Show users a remark while the order runs; an empty one removes it."""
 
     def started(self) -> None:

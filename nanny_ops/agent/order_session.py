@@ -82,8 +82,8 @@ class OrderSession:
             answer = await self._request("running")
             self._keep_lease(answer)
             self._amend(answer.exclude)
-            late = self._seconds and (self._now() - sent_at).total_seconds() >= self._seconds
-            if not late and not self.cancelled.is_set():
+            expired = self._seconds and (self._now() - sent_at).total_seconds() >= self._seconds
+            if not expired and not self.cancelled.is_set():
                 return
         if self.cancelled.is_set():
             raise Withdrawn("Cancelled before it began.")
@@ -126,11 +126,11 @@ class OrderSession:
         if not renewing.cancelled():
             renewing.result()
 
-    async def remark(self, sentence: str) -> None:
+    async def remark(self, text: str) -> None:
         """Send a remark at once; one that is lost is sent again with the next renewal."""
-        if sentence != self._remark:
-            self._remark = sentence
-            log.info("event=remark operation=%s remark=%r", self.order.id, sentence[:300])
+        if text != self._remark:
+            self._remark = text
+            log.info("event=remark operation=%s remark=%r", self.order.id, text[:300])
             await self._report()
 
     async def _renew_on(self) -> None:

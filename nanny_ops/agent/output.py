@@ -62,8 +62,8 @@ class OutputFeed:
 
     async def _stream(self, stream: Literal["stdout", "stderr"], path: str) -> None:
         offset = self._offsets[stream]
-        piece = _read(path, offset) if path and offset < LIVE_CAP else b""
-        text, used = decode(piece)
+        chunk = _read(path, offset) if path and offset < LIVE_CAP else b""
+        text, used = decode(chunk)
         if used:
             body = OutputChunk(stream=stream, offset=offset, text=text)
             await self._client.request("POST", self._path, body=body, tries=1)
@@ -80,9 +80,9 @@ def _limit_steps(error: UnicodeError) -> tuple[str, int]:
 codecs.register_error("as-many", _limit_steps)
 
 
-def decode(piece: bytes) -> tuple[str, int]:
-    """Return the text of ``piece`` and the bytes consumed; an incomplete last character is left for later."""
-    text, used = codecs.utf_8_decode(piece, "as-many", False)
+def decode(chunk: bytes) -> tuple[str, int]:
+    """Return the text of ``chunk`` and the bytes consumed; an incomplete last character is left for later."""
+    text, used = codecs.utf_8_decode(chunk, "as-many", False)
     return text, used
 
 

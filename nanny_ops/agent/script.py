@@ -38,12 +38,12 @@ class Scripts:
 
     async def fetch(self, script_id: str, script_url: str, *, mode: str, target: str) -> Script:
         """Return a script that may run on a target. Raises Refused with an outcome, Unreachable."""
-        kept = self.kept.get(script_id)
-        content = kept.content if kept else await self._fetch(script_id, script_url)
+        cached = self.kept.get(script_id)
+        content = cached.content if cached else await self._fetch(script_id, script_url)
         sha256 = hashlib.sha256(content).hexdigest()
         if forbidden := self.policy.refuses(mode=mode, target=target, sha256=sha256):
             raise Refused(Outcome.REFUSED, forbidden)
-        signatures = await self.trust.check(script_id, sha256, known=kept.signatures if kept else None)
+        signatures = await self.trust.check(script_id, sha256, known=cached.signatures if cached else None)
         return Script(content=content, sha256=sha256, signatures=signatures)
 
     async def _fetch(self, script_id: str, script_url: str) -> bytes:
@@ -60,6 +60,6 @@ class Scripts:
             raise Refused(Outcome.SCRIPT_UNKNOWN if unknown else Outcome.REFUSED, error.message) from error
         digest = hashlib.sha256(script).hexdigest()
         if not hmac.compare_digest(digest.encode(), promised.encode()):
-            sentence = f"The script's SHA-256 is {digest}, the control plane announced {promised[:64]}; it was not run."
-            raise Refused(Outcome.CHECKSUM_MISMATCH, sentence)
+            message = f"The script's SHA-256 is {digest}, the control plane announced {promised[:64]}; it was not run."
+            raise Refused(Outcome.CHECKSUM_MISMATCH, message)
         return script

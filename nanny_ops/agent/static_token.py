@@ -105,15 +105,15 @@ class StaticToken:
     def __init__(
         self,
         read: Callable[[], str],
-        ask: Lookup,
-        kept: Path,
+        look_up: Lookup,
+        cache_path: Path,
         clock: Callable[[], datetime],
     ) -> None:
-        """Read the token with ``read``, and its cached identity from ``kept``. Raises SettingsError."""
-        self._read, self._look_up, self._cache_path, self._clock = read, ask, kept, clock
+        """Read the token with ``read``, and its cached identity from ``cache_path``. Raises SettingsError."""
+        self._read, self._look_up, self._cache_path, self._clock = read, look_up, cache_path, clock
         self._token = read()
         self._on_response: ResponseHook = ignore_response
-        known = read_cached_identity(kept, self._token)
+        known = read_cached_identity(cache_path, self._token)
         self.agent_id = known.agent_id if known is not None else ""
         self._due: datetime | None = None
         self._lock = asyncio.Lock()

@@ -94,10 +94,10 @@ class Trust:
         trusted = usable(keys or [], self.policy)
         if len(trusted) < self.policy.threshold:
             key_label = "offline keys" if self.policy.signatures == OFFLINE else "trusted keys"
-            sentence = (
+            message = (
                 f"A {kind.noun} must be signed by {self.policy.threshold} {key_label} here, and this machine knows"
             )
-            raise Refused(Outcome.SIGNATURE_MISSING, f"{sentence} {len(trusted)}. The {kind.noun} was not {kind.done}.")
+            raise Refused(Outcome.SIGNATURE_MISSING, f"{message} {len(trusted)}. The {kind.noun} was not {kind.done}.")
         offered = await self._signatures(kind, script_id) if known is None else known
         return await self._count(kind, script_id, sha256, trusted, offered)
 
@@ -119,10 +119,10 @@ class Trust:
             if known is None:
                 self._pin_initial_keys(answer)
                 return
-            kept = await self._apply_offer(known, answer.signing_keys)
-            if kept != known:
-                self.pinned.save(kept)
-                log.warning("event=keys_changed trusted=%s", ",".join(usable(kept, self.policy)))
+            updated = await self._apply_offer(known, answer.signing_keys)
+            if updated != known:
+                self.pinned.save(updated)
+                log.warning("event=keys_changed trusted=%s", ",".join(usable(updated, self.policy)))
         except (SpoolError, TrustedKeysBroken) as error:
             log.error("event=keys_not_learned reason=%r", error.message)
 
@@ -151,9 +151,9 @@ class Trust:
         """Apply the rules of :mod:`nanny_ops.machine.key_trust`; the machine layer verifies signatures."""
         rules = key_trust.learn(known, offered, self.policy, self.now())
         try:
-            word = next(rules)
+            check = next(rules)
             while True:
-                word = rules.send(await self._is_valid(word.key, word.message, word.signature))
+                check = rules.send(await self._is_valid(check.key, check.message, check.signature))
         except StopIteration as end:
             learned: list[TrustedKey] = end.value
             return learned
@@ -207,14 +207,14 @@ class Trust:
         trusted: dict[str, TrustedKey],
         signatures: list[ScriptSignature],
     ) -> list[KeySignature]:
-        good, bad, needed = dict[str, KeySignature](), set[str](), self.policy.threshold
+        valid, bad, needed = dict[str, KeySignature](), set[str](), self.policy.threshold
         try:
             message = kind.message(script_id, sha256)
             for signature in signatures:
-                if signature.key_id in trusted and signature.key_id not in {*good, *bad} and len(good) < needed:
+                if signature.key_id in trusted and signature.key_id not in {*valid, *bad} and len(valid) < needed:
                     key = trusted[signature.key_id]
                     if await self._verify(key, message, signature.signature):
-                        good[signature.key_id] = KeySignature(public_key=key.public_key, signature=signature.signature)
+                        valid[signature.key_id] = KeySignature(public_key=key.public_key, signature=signature.signature)
                     else:
                         bad.add(signature.key_id)
         except ValidationFailed as error:
@@ -225,13 +225,13 @@ class Trust:
             ) from error
         if bad:
             log.warning("event=signature_invalid %s=%s keys=%s", kind.noun, script_id, ",".join(sorted(bad)))
-        if len(good) < needed:
+        if len(valid) < needed:
             outcome = Outcome.SIGNATURE_INVALID if bad else Outcome.SIGNATURE_MISSING
-            raise Refused(outcome, _describe_failure(kind, len(good), needed, bad))
-        log.info("event=%s_verified %s=%s keys=%s", kind.noun, kind.noun, script_id, ",".join(sorted(good)))
-        return list(good.values())
+            raise Refused(outcome, _describe_failure(kind, len(valid), needed, bad))
+        log.info("event=%s_verified %s=%s keys=%s", kind.noun, kind.noun, script_id, ",".join(sorted(valid)))
+        return list(valid.values())
 
 
-def _describe_failure(kind: "SignedKind", good: int, needed: int, bad: set[str]) -> str:
+def _describe_failure(kind: "SignedKind", valid: int, needed: int, bad: set[str]) -> str:
     forged = f" The signature by {', '.join(sorted(bad))} is invalid." if bad else ""
-    return f"{good} of {needed} trusted keys have signed this {kind.noun}; it was not {kind.done}.{forged}"
+    return f"{valid} of {needed} trusted keys have signed this {kind.noun}; it was not {kind.done}.{forged}"

@@ -46,10 +46,10 @@ async def feed(
     """Notify the watchdog periodically while no loop is overdue; runs until cancelled."""
     known: list[str] = []
     while True:
-        late = heartbeats.overdue()
-        if not late:
+        overdue = heartbeats.overdue()
+        if not overdue:
             alive()
-        elif late != known:
-            log.error("event=stuck loops=%s action='the watchdog is not fed'", ",".join(late))
-        known = late
+        elif overdue != known:
+            log.error("event=stuck loops=%s action='the watchdog is not fed'", ",".join(overdue))
+        known = overdue
         await sleep(every)

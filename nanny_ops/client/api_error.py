@@ -36,13 +36,13 @@ def refusal(answer: httpx.Response) -> NannyError:
     nested = body.get("error") if isinstance(body, dict) else None
     message = nested.get("message") if isinstance(nested, dict) else body.get("error_description") if nested else None
     kind = NAMED.get(answer.status_code, Internal)
-    sentence = str(message or f"The control plane answered {answer.status_code}.")
+    text = str(message or f"The control plane answered {answer.status_code}.")
     about = _about(body)
     wait = seconds_to_wait(answer.headers.get("retry-after"), answer.headers.get("date"))
     if wait is None or not math.isfinite(wait):
-        return kind(sentence, **about)
-    again = f" Try again in {math.ceil(wait)} s." if kind is RateLimited else ""
-    return kind(sentence + again, retry_after=wait, **about)
+        return kind(text, **about)
+    hint = f" Try again in {math.ceil(wait)} s." if kind is RateLimited else ""
+    return kind(text + hint, retry_after=wait, **about)
 
 
 def _about(body: Any) -> dict[str, str]:

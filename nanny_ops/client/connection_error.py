@@ -27,8 +27,8 @@ def diagnosis(url: str, error: BaseException | None, trust: str = TRUST) -> Nann
 
     ``trust`` is the hint for an unknown CA. The server is probed only if a connection was established.
     """
-    if (refused := _behind(error, ssl.SSLCertVerificationError)) is not None:
-        return Unreachable(_about_certificate(url, refused, trust), explained=True)
+    if (verify_error := _behind(error, ssl.SSLCertVerificationError)) is not None:
+        return Unreachable(_about_certificate(url, verify_error, trust), explained=True)
     if url.startswith("http:") and isinstance(error, httpx.RemoteProtocolError | httpx.ReadError):
         return _https_hint(url)
     if _behind(error, ssl.SSLError) is not None and speaks_plain_http(url):

@@ -31,9 +31,9 @@ class UserCalls(Calls):
 
     def whose(self, email: str) -> tuple[str, bool]:
         """Return the id of an address's account, and whether it is one's own. Raises NotFound, Forbidden."""
-        mine = self._json(self._send("GET", "/api/auth/me"))
-        if mine["email"] == email.strip().lower():  # as addresses are kept
-            return str(mine["id"]), True
+        me = self._json(self._send("GET", "/api/auth/me"))
+        if me["email"] == email.strip().lower():  # as addresses are kept
+            return str(me["id"]), True
         return self.user(email).id, False
 
     def add_user(self, body: Mapping[str, Any]) -> wire.User:

@@ -67,10 +67,10 @@ class Findings:
         reasons = Counter(reason for _, reason in self.gaps).most_common(1)
         reason = printable(reasons[0][0]) if reasons else "no rule applies"
         if skipped > 2 * checked or not checked:
-            sentence = _sentence(f"Most checks could not run: {reason}")
+            message = _sentence(f"Most checks could not run: {reason}")
             return Diagnosis(
-                root_cause=sentence,
-                partial=sentence,
+                root_cause=message,
+                partial=message,
                 resolution_plan="Resolve what prevents the checks, then investigate again.",
                 confidence="Low",
             )

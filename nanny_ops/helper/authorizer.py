@@ -123,10 +123,10 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
 
 
 def _check_arguments(argv: list[str]) -> None:
-    sizes = [len(word.encode()) for word in argv]
+    sizes = [len(argument.encode()) for argument in argv]
     if len(sizes) > MAX_WORDS or max(sizes, default=0) > MAX_WORD or sum(sizes) > WORDS_CAP:
         raise _refusal("The script's arguments are too long.")
-    if any("\0" in word for word in argv):
+    if any("\0" in argument for argument in argv):
         raise _refusal("The script's arguments contain a NUL character.")
 
 
@@ -202,14 +202,16 @@ class Authorizer:
         for sha256 in (job.sha256, *(hook.sha256 for hook in hooks)):
             if forbidden := policy.refuses(mode=mode, target=target, sha256=sha256):
                 raise _refusal(forbidden)
-        if late := policy.refuses_time(self.now(), dry_run=job.dry_run):
-            raise _refusal(late)
+        if refusal := policy.refuses_time(self.now(), dry_run=job.dry_run):
+            raise _refusal(refusal)
         if job.dry_run and (policy.refuses(mode="apply", target=target, sha256=job.sha256) or self._is_closed(policy)):
             _require_dry_run_support(job)
-        trusted, most = {key.public_key for key in keys.values()}, policy.threshold
-        signed = [replace(hook, signatures=self._signed(hook, trusted, most), threshold=most) for hook in hooks]
+        trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
+        signed = [
+            replace(hook, signatures=self._signed(hook, trusted, threshold), threshold=threshold) for hook in hooks
+        ]
         plan = replace(job.plan, hooks=signed) if job.plan else None
-        return replace(job, signatures=self._signed(job, trusted, most), threshold=most, plan=plan)
+        return replace(job, signatures=self._signed(job, trusted, threshold), threshold=threshold, plan=plan)
 
     def _is_closed(self, policy: Policy) -> bool:
         return bool(policy.refuses_time(self.now(), dry_run=False))
@@ -222,14 +224,14 @@ class Authorizer:
             trusted = {key.public_key for key in self.keyring.trusted(policy).values()}
         except SettingsError as error:
             raise _refusal(error.message) from error
-        late = policy.refuses_operation(UPDATE, HOST) or policy.refuses_time(self.now(), dry_run=False)
-        if late:
-            raise _refusal(late)
+        refusal = policy.refuses_operation(UPDATE, HOST) or policy.refuses_time(self.now(), dry_run=False)
+        if refusal:
+            raise _refusal(refusal)
         if not is_version(order.version) or not order.path.startswith("/") or "\0" in order.path:
             raise _refusal("The release's version or file is malformed.")
         message = partial(release_message, order.release_id, order.sha256)
-        good = self._valid_signatures(order.signatures, message, trusted, policy.threshold)
-        return replace(order, signatures=good, threshold=policy.threshold)
+        valid = self._valid_signatures(order.signatures, message, trusted, policy.threshold)
+        return replace(order, signatures=valid, threshold=policy.threshold)
 
     def permit_switch(self, verb: SwitchUpdate) -> None:
         """Refuse a version, installed or not, that the policy does not allow to start now. Raises VerbRefused."""
@@ -301,23 +303,23 @@ class Authorizer:
     def _valid_signatures(
         self, signatures: list[KeySignature], text: Callable[[], bytes], trusted: Collection[str], threshold: int
     ) -> list[KeySignature]:
-        good, bad = dict[str, KeySignature](), False
+        valid, bad = dict[str, KeySignature](), False
         offered = [item for item in signatures[: 2 * MAX_SIGNERS] if item.public_key in trusted]
         try:
             message = text()
             for item in offered:
-                if len(good) >= threshold or item.public_key in good:
+                if len(valid) >= threshold or item.public_key in valid:
                     continue
                 if self._is_valid(item, message):
-                    good[item.public_key] = item
+                    valid[item.public_key] = item
                 else:
                     bad = True
         except (MachineError, ValidationFailed) as error:
             raise _refusal(f"{error.message} It was not run.", Outcome.SIGNATURE_UNCHECKED) from error
-        if len(good) < threshold:
+        if len(valid) < threshold:
             outcome = Outcome.SIGNATURE_INVALID if bad else Outcome.SIGNATURE_MISSING
-            raise _refusal(f"{len(good)} of {threshold} keys that root trusts have signed this.", outcome)
-        return list(good.values())
+            raise _refusal(f"{len(valid)} of {threshold} keys that root trusts have signed this.", outcome)
+        return list(valid.values())
 
     def _is_valid(self, signature: KeySignature, message: bytes) -> bool:
         key = decode(signature.public_key, KEY_SIZE, "public_key")
@@ -325,5 +327,5 @@ class Authorizer:
         return self.verify(VerifySignature(public_key=key, message=message, signature=raw_signature)).valid
 
 
-def _refusal(sentence: str, outcome: Outcome = Outcome.REFUSED) -> VerbRefused:
-    return VerbRefused(sentence, outcome=outcome.value)
+def _refusal(message: str, outcome: Outcome = Outcome.REFUSED) -> VerbRefused:
+    return VerbRefused(message, outcome=outcome.value)

@@ -44,8 +44,8 @@ def _walk(path: Path) -> Iterator[Path]:
     current, left, links = Path("/"), list(path.absolute().parts[1:]), 0
     yield current
     while left:
-        word = left.pop(0)
-        current = current.parent if word == ".." else current / word
+        component = left.pop(0)
+        current = current.parent if component == ".." else current / component
         if current.is_symlink():
             yield current
             links += 1

@@ -73,9 +73,9 @@ class Keyring:
         known = self._read()
         rules = key_trust.learn(known, offered, policy, self._now())
         try:
-            word = next(rules)
+            check = next(rules)
             while True:
-                word = rules.send(self._is_valid(word))
+                check = rules.send(self._is_valid(check))
         except StopIteration as end:
             learned: list[TrustedKey] = end.value
         except ValidationFailed as error:
@@ -84,13 +84,13 @@ class Keyring:
             self._pinned.save(learned)
             log.warning("event=keys_changed trusted=%s", ",".join(usable(learned, policy)))
 
-    def _is_valid(self, word: key_trust.EndorsementCheck) -> bool:
+    def _is_valid(self, check: key_trust.EndorsementCheck) -> bool:
         try:
-            raw_signature = decode(word.signature, SIGNATURE_SIZE, "signature")
-            verb = VerifySignature(public_key=word.key.raw, message=word.message, signature=raw_signature)
+            raw_signature = decode(check.signature, SIGNATURE_SIZE, "signature")
+            verb = VerifySignature(public_key=check.key.raw, message=check.message, signature=raw_signature)
             return self._verify(verb).valid
         except (MachineError, ValidationFailed) as error:
-            return _log_rejected(word, error)
+            return _log_rejected(check, error)
 
     def _read(self) -> list[TrustedKey]:
         file_ownership.check_path(self._pinned.path)
@@ -100,6 +100,6 @@ class Keyring:
             raise SettingsError(error.message) from error
 
 
-def _log_rejected(word: key_trust.EndorsementCheck, error: NannyError) -> bool:
-    log.warning("event=endorsement_unchecked key=%s reason=%r", word.key.key_id, error.message)
+def _log_rejected(check: key_trust.EndorsementCheck, error: NannyError) -> bool:
+    log.warning("event=endorsement_unchecked key=%s reason=%r", check.key.key_id, error.message)
     return False

@@ -156,33 +156,33 @@ class Server:
             name = type(verb).__name__
             return self._do(verb)
         except VerbRefused as error:
-            sentence = "event=verb_refused pid=%d uid=%d verb=%s reason=%r"
-            log.warning(sentence, peer.pid, peer.uid, name, error.message[:500])
+            template = "event=verb_refused pid=%d uid=%d verb=%s reason=%r"
+            log.warning(template, peer.pid, peer.uid, name, error.message[:500])
             return error
         except NannyError as error:
             log.error("event=verb_failed pid=%d verb=%s reason=%r", peer.pid, name, error.message[:500])
             return error
 
     def _frame(self, connection: socket.socket) -> bytes:
-        ends = self._clock() + self._timeout
-        size = HEAD.unpack(self._read_exactly(connection, HEAD.size, ends))[0]
+        deadline = self._clock() + self._timeout
+        size = HEAD.unpack(self._read_exactly(connection, HEAD.size, deadline))[0]
         if size > VERB_CAP:
             raise VerbRefused(f"A verb of {size} bytes is too large.")
-        return self._read_exactly(connection, size, ends)
+        return self._read_exactly(connection, size, deadline)
 
-    def _read_exactly(self, connection: socket.socket, size: int, ends: float) -> bytes:
+    def _read_exactly(self, connection: socket.socket, size: int, deadline: float) -> bytes:
         """Read exactly this many bytes before one deadline, which a slow sender cannot extend."""
         buffer = bytearray()
         while len(buffer) < size:
-            left = ends - self._clock()
+            left = deadline - self._clock()
             connection.settimeout(max(left, 0.001))
             try:
-                piece = connection.recv(min(65536, size - len(buffer))) if left > 0 else b""
+                chunk = connection.recv(min(65536, size - len(buffer))) if left > 0 else b""
             except TimeoutError:
-                piece = b""
-            if not piece:
+                chunk = b""
+            if not chunk:
                 raise VerbRefused(f"Request truncated: {len(buffer)} of {size} bytes received.")
-            buffer += piece
+            buffer += chunk
         return bytes(buffer)
 
 

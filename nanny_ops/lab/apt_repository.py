@@ -76,13 +76,13 @@ class AptRepository:
         return AptRepository(copy)
 
     def _stanza(self, path: Path) -> str:
-        done = run(["dpkg-deb", "--field", str(path)], timeout=FIELD_DEADLINE)
-        if done.exit_code != 0:
-            raise MachineError(f"{path.name} is no package: {done.stderr.decode(errors='replace')[-200:]}")
+        result = run(["dpkg-deb", "--field", str(path)], timeout=FIELD_DEADLINE)
+        if result.exit_code != 0:
+            raise MachineError(f"{path.name} is no package: {result.stderr.decode(errors='replace')[-200:]}")
         content = path.read_bytes()
         place = f"Filename: {path.relative_to(self.directory)}\nSize: {len(content)}\n"
         digest = f"SHA256: {hashlib.sha256(content).hexdigest()}\n"
-        return done.stdout.decode().rstrip("\n") + "\n" + place + digest + "\n"
+        return result.stdout.decode().rstrip("\n") + "\n" + place + digest + "\n"
 
     def _write_suite(self, suite: str, label: str, codename: str, packages: bytes) -> None:
         base = self.directory / "dists" / suite

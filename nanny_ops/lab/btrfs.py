@@ -18,8 +18,8 @@ _TOP = 256
 
 def holds(path: Path) -> bool:
     """Return whether a directory is on a btrfs whose tools are installed."""
-    done = run(["stat", "--file-system", "--format=%T", str(path)], timeout=DEADLINE)
-    return done.stdout.strip() == b"btrfs"
+    result = run(["stat", "--file-system", "--format=%T", str(path)], timeout=DEADLINE)
+    return result.stdout.strip() == b"btrfs"
 
 
 def is_subvolume(path: Path) -> bool:

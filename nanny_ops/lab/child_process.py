@@ -39,13 +39,13 @@ class Child:
 
     def await_line(self, pattern: str, deadline: float) -> str:
         """Return the first line that holds a text, within ``deadline`` seconds. Raises MachineError."""
-        ends = time.monotonic() + deadline
-        while time.monotonic() < ends:
+        until = time.monotonic() + deadline
+        while time.monotonic() < until:
             for line in self.output().splitlines():
                 if pattern in line:
                     return line
             if not self.running:
-                raise MachineError(f"{self.name} ended early; it said:\n{self.output()[-2000:]}")
+                raise MachineError(f"{self.name} ended early; its output:\n{self.output()[-2000:]}")
             time.sleep(0.05)
         raise ProgramTimeout(f"{self.name} did not get ready within {deadline:.0f} seconds; see {self.log}.")
 
@@ -56,7 +56,7 @@ class Child:
         except subprocess.TimeoutExpired:
             raise ProgramTimeout(f"{self.name} did not end within {deadline:.0f} seconds; see {self.log}.") from None
         if code:
-            raise MachineError(f"{self.name} failed; it said:\n{self.output()[-2000:]}")
+            raise MachineError(f"{self.name} failed; its output:\n{self.output()[-2000:]}")
 
     def end(self, grace: float = GRACE) -> None:
         """Stop it; kill it if it has not exited after ``grace`` seconds."""
@@ -107,11 +107,11 @@ class Children:
 @contextlib.contextmanager
 def nursery(logs: Path) -> Iterator[Children]:
     """Keep children until the block ends."""
-    kept = Children(logs)
+    children = Children(logs)
     try:
-        yield kept
+        yield children
     finally:
-        kept.end()
+        children.end()
 
 
 def show(argv: Sequence[str], environ: Mapping[str, str], deadline: float) -> int:

@@ -95,10 +95,10 @@ class Grammar:
         options = dict(self.forms[command].options)
         queue = list(arguments)
         while queue:
-            word = queue.pop(0)
-            match = re.fullmatch(r"--?([A-Za-z][\w-]*)(?:=(.*))?", word, re.DOTALL)
+            argument = queue.pop(0)
+            match = re.fullmatch(r"--?([A-Za-z][\w-]*)(?:=(.*))?", argument, re.DOTALL)
             if match is None:
-                words.append(word)
+                words.append(argument)
                 continue
             flag = self._flag(command, match[1], lookup)
             value = match[2] if match[2] is not None else self._value(match[1], queue, command, flag=flag)

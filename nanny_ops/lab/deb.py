@@ -54,11 +54,13 @@ def build(deb: Deb, directory: Path) -> Path:
         _lay_out(deb, tree)
         argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", str(tree), str(target)]
         path = "/usr/sbin:/usr/bin:/sbin:/bin"
-        done = run(argv, timeout=BUILD_DEADLINE, env={"SOURCE_DATE_EPOCH": BUILT_AT, "PATH": path, "LC_ALL": "C.UTF-8"})
+        result = run(
+            argv, timeout=BUILD_DEADLINE, env={"SOURCE_DATE_EPOCH": BUILT_AT, "PATH": path, "LC_ALL": "C.UTF-8"}
+        )
     finally:
         shutil.rmtree(tree)
-    if done.exit_code != 0:
-        raise MachineError(f"dpkg-deb failed for {deb.name}: {done.stderr.decode(errors='replace')[-400:]}")
+    if result.exit_code != 0:
+        raise MachineError(f"dpkg-deb failed for {deb.name}: {result.stderr.decode(errors='replace')[-400:]}")
     return target
 
 

@@ -69,7 +69,7 @@ def debootstrap(root: Path, suite: str, mirror: str, packages: tuple[str, ...] =
             progress.report()
             return False
 
-        done = run_to_files(
+        result = run_to_files(
             argv,
             timeout=BUILD_DEADLINE,
             stdout=output,
@@ -78,7 +78,7 @@ def debootstrap(root: Path, suite: str, mirror: str, packages: tuple[str, ...] =
             stopping=watch,
             env={**os.environ, **UNSAFE_IO},
         )
-    if done.timed_out or done.exit_code != 0:
-        message = (done.stdout + b"\n" + done.stderr).decode(errors="replace").strip()[-800:]
-        reason = f"not done within {BUILD_DEADLINE:.0f} s" if done.timed_out else f"exit code {done.exit_code}"
+    if result.timed_out or result.exit_code != 0:
+        message = (result.stdout + b"\n" + result.stderr).decode(errors="replace").strip()[-800:]
+        reason = f"not done within {BUILD_DEADLINE:.0f} s" if result.timed_out else f"exit code {result.exit_code}"
         raise MachineError(f"debootstrap failed for Debian {suite}, {reason}: {message}")

@@ -265,8 +265,8 @@ def _await_guests(stage: Stage, lab: Lab) -> None:
     _print("Waiting until the agents have reported their nodes and guests")
     wanted = {guest.vmid for guest in lab.cluster.list_guests()}
     running = set(lab.real_vmids())
-    ends = time.monotonic() + TIMEOUT
-    while time.monotonic() < ends:
+    deadline = time.monotonic() + TIMEOUT
+    while time.monotonic() < deadline:
         seen = {guest["vmid"]: guest["status"] for guest in _items(stage, "/api/proxmox/guests")}
         missing = wanted - set(seen) | {vmid for vmid in running if seen.get(vmid) != "running"}
         if not missing:
@@ -317,7 +317,7 @@ Or open the console in a browser:
     )
     while (dead := children.first_dead()) is None:
         time.sleep(1)
-    raise MachineError(f"{dead.name} has ended; it said:\n{dead.output()[-2000:]}")
+    raise MachineError(f"{dead.name} has ended; its output:\n{dead.output()[-2000:]}")
 
 
 def _items(stage: Stage, path: str) -> list[dict[str, Any]]:

@@ -69,6 +69,6 @@ def run_batch(http: httpx.Client, order: dict[str, Any], select: dict[str, Any])
 
 
 def _fill_disk(lab: Lab, vmid: int) -> None:
-    done = run(["nsenter", "-m", "-p", "-t", str(lab.guest(vmid).pid()), "sh", "-c", FILL], timeout=60)
-    if done.exit_code != 0:
-        raise MachineError(f"cannot fill a file system in container {vmid}: {done.stderr.decode(errors='replace')}")
+    result = run(["nsenter", "-m", "-p", "-t", str(lab.guest(vmid).pid()), "sh", "-c", FILL], timeout=60)
+    if result.exit_code != 0:
+        raise MachineError(f"cannot fill a file system in container {vmid}: {result.stderr.decode(errors='replace')}")

@@ -56,13 +56,11 @@ done
 
 def missing() -> list[str]:
     """Return one sentence for each missing prerequisite of such machines; empty if there is none."""
-    sentences = (
-        [] if platform.machine() == "x86_64" else ["Emulated machines are x86_64, from the archive of the same."]
-    )
+    problems = [] if platform.machine() == "x86_64" else ["Emulated machines are x86_64, from the archive of the same."]
     packages = sorted({package for program, package in PROGRAMS.items() if shutil.which(program) is None})
     if packages:
-        sentences.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
-    return sentences
+        problems.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
+    return problems
 
 
 def boot_files(cache: Path) -> Path:
@@ -145,9 +143,9 @@ def _fetch(folder: Path) -> Path:
 
 def _download(package: str, folder: Path) -> None:
     argv = ["apt-get", "-q", "-o", "APT::Sandbox::User=root", "download", package]
-    done = run(argv, timeout=FETCH_DEADLINE, cwd=str(folder))
-    if done.exit_code != 0:
-        raise MachineError(f"{package} cannot be fetched: {done.stderr.decode(errors='replace')[-400:]}")
+    result = run(argv, timeout=FETCH_DEADLINE, cwd=str(folder))
+    if result.exit_code != 0:
+        raise MachineError(f"{package} cannot be fetched: {result.stderr.decode(errors='replace')[-400:]}")
 
 
 def _archive(tree: Path, early: Path) -> bytes:
@@ -166,7 +164,9 @@ def _archive(tree: Path, early: Path) -> bytes:
             )
     names = "\n".join(sorted(str(path.relative_to(early)) for path in early.rglob("*")))
     argv = ["busybox", "cpio", "-o", "-H", "newc"]
-    done = run(argv, timeout=DISK_DEADLINE, stdin=names.encode() + b"\n", cwd=str(early), cap=_ARCHIVE_CAP)
-    if done.exit_code != 0:
-        raise MachineError(f"The kernel's first files cannot be packed: {done.stderr.decode(errors='replace')[-400:]}")
-    return done.stdout
+    result = run(argv, timeout=DISK_DEADLINE, stdin=names.encode() + b"\n", cwd=str(early), cap=_ARCHIVE_CAP)
+    if result.exit_code != 0:
+        raise MachineError(
+            f"The kernel's first files cannot be packed: {result.stderr.decode(errors='replace')[-400:]}"
+        )
+    return result.stdout

@@ -167,10 +167,10 @@ def _storage_full(lab: Lab, fault: InjectedFault) -> None:
 
 
 def _lock(lab: Lab, fault: InjectedFault) -> None:
-    vmid, _, word = fault.value.partition(":")
-    if not vmid.isdigit() or int(vmid) not in lab.cluster.guests or not re.fullmatch(r"[a-z-]+", word):
+    vmid, _, lock = fault.value.partition(":")
+    if not vmid.isdigit() or int(vmid) not in lab.cluster.guests or not re.fullmatch(r"[a-z-]+", lock):
         raise SettingsError(f"The fault lock takes a guest's number and a lock, as in 101:backup, not '{fault.value}'.")
-    lab.cluster.update(int(vmid), lock=word)
+    lab.cluster.update(int(vmid), lock=lock)
 
 
 @dataclass(frozen=True)

@@ -81,8 +81,8 @@ def _describe(path: Path) -> str:
 def _digest(path: Path) -> str:
     digest = hashlib.sha256()
     with path.open("rb") as file:
-        while piece := file.read(CHUNK_SIZE):
-            digest.update(piece)
+        while chunk := file.read(CHUNK_SIZE):
+            digest.update(chunk)
     return digest.hexdigest()
 
 

@@ -91,12 +91,12 @@ def _create(path: str, named: str) -> int:
 
 def _copy(reading: int, writing: int) -> None:
     with suppress(IsADirectoryError):  # pct says nothing about a directory
-        while piece := os.read(reading, CHUNK):
-            _write_all(writing, piece)
+        while chunk := os.read(reading, CHUNK):
+            _write_all(writing, chunk)
 
 
-def _write_all(descriptor: int, piece: bytes) -> None:
-    view = memoryview(piece)
+def _write_all(descriptor: int, chunk: bytes) -> None:
+    view = memoryview(chunk)
     while view:
         try:
             view = view[os.write(descriptor, view) :]

@@ -26,9 +26,9 @@ def main(arguments: list[str]) -> int:
     """Run one command and return the exit code."""
     try:
         perform(LabClient(Path(arguments[0]), arguments[1]), arguments[3:])
-    except Refused as refused:
-        print(refused.text, file=sys.stderr)
-        return refused.code
+    except Refused as error:
+        print(error.text, file=sys.stderr)
+        return error.code
     return 0
 
 

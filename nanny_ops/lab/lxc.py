@@ -29,13 +29,13 @@ DROPPED = "mac_admin mac_override sys_time sys_module sys_rawio sys_boot"
 
 def missing() -> list[str]:
     """Return one sentence for each missing prerequisite of real containers; empty if there is none."""
-    sentences = [] if os.geteuid() == 0 else ["Real containers need root; run as root or with sudo."]
+    problems = [] if os.geteuid() == 0 else ["Real containers need root; run as root or with sudo."]
     packages = sorted({package for program, package in PROGRAMS.items() if shutil.which(program) is None})
     if packages:
-        sentences.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
+        problems.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
     if not Path("/sys/fs/cgroup").is_dir() or not os.listdir("/sys/fs/cgroup"):  # noqa: PTH208 - only a bool is needed
-        sentences.append("Control groups are not mounted on /sys/fs/cgroup; LXC needs them.")
-    return sentences
+        problems.append("Control groups are not mounted on /sys/fs/cgroup; LXC needs them.")
+    return problems
 
 
 @dataclass(frozen=True)
@@ -75,9 +75,11 @@ class Container:
         """Start it and return when its init runs. Raises MachineError."""
         log = self.path / self.name / "start.log"
         log.unlink(missing_ok=True)
-        done = self._tool("lxc-start", "--daemon", "--logfile", str(log), "--logpriority", "WARN")
-        if done.exit_code != 0:
-            log_tail = log.read_text(errors="replace")[-800:] if log.is_file() else done.stderr.decode(errors="replace")
+        result = self._tool("lxc-start", "--daemon", "--logfile", str(log), "--logpriority", "WARN")
+        if result.exit_code != 0:
+            log_tail = (
+                log.read_text(errors="replace")[-800:] if log.is_file() else result.stderr.decode(errors="replace")
+            )
             raise MachineError(f"Container {self.name} does not start: {log_tail}")
 
     def stop(self) -> None:
@@ -86,8 +88,8 @@ class Container:
 
     def shutdown(self, timeout: float) -> bool:
         """Ask its init to end and wait ``timeout`` seconds; return whether it ended."""
-        done = self._tool("lxc-stop", "--nokill", "--timeout", str(max(1, int(timeout))), deadline=timeout + 10)
-        return done.exit_code == 0
+        result = self._tool("lxc-stop", "--nokill", "--timeout", str(max(1, int(timeout))), deadline=timeout + 10)
+        return result.exit_code == 0
 
     def freeze(self) -> bool:
         """Freeze all its processes; return whether that was possible: not in every nested control group."""
@@ -134,9 +136,9 @@ class Container:
 
     def pid(self) -> int | None:
         """Return the process id of its init on this host, None when it does not run."""
-        done = self._tool("lxc-info", "--pid", "--no-humanize")
-        text = done.stdout.decode(errors="replace").strip()
-        return int(text) if done.exit_code == 0 and text.isdigit() and int(text) > 0 else None
+        result = self._tool("lxc-info", "--pid", "--no-humanize")
+        text = result.stdout.decode(errors="replace").strip()
+        return int(text) if result.exit_code == 0 and text.isdigit() and int(text) > 0 else None
 
     def replace_process(self, argv: list[str], *, keep_env: bool) -> NoReturn:
         """Replace this process by ``argv`` inside the container, with pct's PATH and / as directory."""

@@ -63,10 +63,10 @@ def network_of(name: str, number: str, prefix: int) -> MachineNetwork:
 
 def taken() -> list[IPv4Network]:
     """Return the networks that this host has addresses in. Raises MachineError."""
-    done = run(["ip", "-oneline", "-4", "address", "show"], timeout=TOOL_DEADLINE)
-    if done.exit_code != 0:
-        raise MachineError(f"'ip address' failed: {done.stderr.decode(errors='replace')[-300:]}")
-    rows = (line.split() for line in done.stdout.decode().splitlines())
+    result = run(["ip", "-oneline", "-4", "address", "show"], timeout=TOOL_DEADLINE)
+    if result.exit_code != 0:
+        raise MachineError(f"'ip address' failed: {result.stderr.decode(errors='replace')[-300:]}")
+    rows = (line.split() for line in result.stdout.decode().splitlines())
     return [IPv4Interface(row[3]).network for row in rows]
 
 

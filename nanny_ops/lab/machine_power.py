@@ -44,9 +44,9 @@ class MachineContainer(Container):
 
     def start(self) -> None:
         """Start it and return when its init runs. Raises MachineError."""
-        done = self._tool("lxc-start", "--daemon")
-        if done.exit_code != 0:
-            raise MachineError(f"Container {self.name} does not start: {done.stderr.decode(errors='replace')[-800:]}")
+        result = self._tool("lxc-start", "--daemon")
+        if result.exit_code != 0:
+            raise MachineError(f"Container {self.name} does not start: {result.stderr.decode(errors='replace')[-800:]}")
 
     def keep(self, name: str) -> None:
         """Save its files. Raises MachineError."""

@@ -70,7 +70,7 @@ class LabPower:
         """Shut it down within ``timeout`` seconds; return whether it did."""
         if guest.kind == "qemu":
             return self.figures.shutdown(guest, timeout)
-        if not guest.habits.heeds_shutdown and not guest.real:
+        if not guest.behaviour.heeds_shutdown and not guest.real:
             return False
         return self.backend(guest).shutdown(timeout)
 

@@ -111,9 +111,9 @@ def main(arguments: list[str]) -> int:
     """Run one command and return its exit code."""
     try:
         return perform(LabClient(Path(arguments[0]), arguments[1]), arguments[3], arguments[4:])
-    except Refused as refused:
-        print(refused.text, file=sys.stderr)
-        return refused.code
+    except Refused as error:
+        print(error.text, file=sys.stderr)
+        return error.code
 
 
 if __name__ == "__main__":

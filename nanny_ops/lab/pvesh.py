@@ -28,8 +28,8 @@ def read(arguments: list[str]) -> tuple[str, str, dict[str, Any], dict[str, str]
     own: dict[str, str] = {}
     queue = arguments[2:]
     while queue:
-        word = queue.pop(0)
-        match = re.fullmatch(r"--?([A-Za-z][\w-]*)(?:=(.*))?", word, re.DOTALL)
+        argument = queue.pop(0)
+        match = re.fullmatch(r"--?([A-Za-z][\w-]*)(?:=(.*))?", argument, re.DOTALL)
         if match is None:
             raise Refused(f"400 too many arguments\n{usage(arguments[0])}")
         value = match[2] if match[2] is not None else queue.pop(0) if queue else "1"
@@ -92,9 +92,9 @@ def main(arguments: list[str]) -> int:
     """Make one call and return the exit code."""
     try:
         perform(LabClient(Path(arguments[0]), arguments[1]), *read(arguments[3:]))
-    except Refused as refused:
-        print(refused.text, file=sys.stderr)
-        return refused.code
+    except Refused as error:
+        print(error.text, file=sys.stderr)
+        return error.code
     return 0
 
 

@@ -96,9 +96,9 @@ def main(arguments: list[str]) -> int:
     try:
         client = LabClient(Path(arguments[0]), arguments[1])
         print(perform(client, PVEUM.parse(arguments[3:], schema_lookup(client.key.release))), end="")
-    except Refused as refused:
-        print(refused.text, file=sys.stderr)
-        return refused.code
+    except Refused as error:
+        print(error.text, file=sys.stderr)
+        return error.code
     return 0
 
 

@@ -87,12 +87,12 @@ def main(arguments: list[str]) -> int:
     try:
         client = LabClient(Path(arguments[0]), arguments[1])
         perform(client, QM.parse(arguments[3:], guest_command.schema_lookup(client.key.release, "qemu")))
-    except Refused as refused:
+    except Refused as error:
         sys.stdout.flush()
-        print(refused.text, file=sys.stderr)
+        print(error.text, file=sys.stderr)
         # A machine that does not run is error number 2 to the guest agent, and no error number to the rest.
-        silent = isinstance(refused, ApiError) and refused.text.endswith("is not running")
-        return 2 if silent else refused.code
+        silent = isinstance(error, ApiError) and error.text.endswith("is not running")
+        return 2 if silent else error.code
     return 0
 
 

@@ -161,7 +161,7 @@ class SimulatedGuest:
         marks = {"SIMULATED_GUEST": str(self.vmid), "SIMULATED_ROOT": str(self.rootfs)}
         if not argv[0]:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
-        rewritten = [self.rewrite(word) for word in argv]
+        rewritten = [self.rewrite(argument) for argument in argv]
         os.chdir(self.rootfs)
         if os.geteuid() == 0:
             os.setgroups([])
@@ -170,11 +170,11 @@ class SimulatedGuest:
         os.environ.update(own)
         os.execvpe(rewritten[0], rewritten, {**(os.environ if keep_env else {}), **own, **marks})
 
-    def rewrite(self, word: str) -> str:
+    def rewrite(self, argument: str) -> str:
         """Return an argument with the absolute paths of the guest's own directories made to point there."""
-        if word.startswith("PATH=") and "\n" not in word:  # a setting, and no program that begins with one
+        if argument.startswith("PATH=") and "\n" not in argument:  # a setting, and no program that begins with one
             return f"PATH={self.directory / 'bin'}"
-        return _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", word)
+        return _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
 
     def _since(self) -> float | None:
         state = self.directory / "state.json"

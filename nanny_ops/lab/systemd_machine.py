@@ -35,13 +35,13 @@ _STATE = Path("/run/systemd/nspawn")
 
 def missing() -> list[str]:
     """Return one sentence for each missing prerequisite of machines; empty if there is none."""
-    sentences = [] if os.geteuid() == 0 else ["Machines need root; run as root or with sudo."]
+    problems = [] if os.geteuid() == 0 else ["Machines need root; run as root or with sudo."]
     packages = sorted({package for program, package in PROGRAMS.items() if shutil.which(program) is None})
     if packages:
-        sentences.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
+        problems.append(f"Install what is missing: apt-get install --no-install-recommends {' '.join(packages)}")
     if not nspawn.groups("any"):
-        sentences.append("Control groups are not mounted on /sys/fs/cgroup; systemd needs them.")
-    return sentences
+        problems.append("Control groups are not mounted on /sys/fs/cgroup; systemd needs them.")
+    return problems
 
 
 @dataclass
@@ -201,11 +201,11 @@ class SystemdMachine:
 
     def must(self, *argv: str, timeout: float = 60.0) -> str:
         """Return the output of a program that must succeed. Raises MachineError with the end of its output."""
-        done = self.run(argv, timeout=timeout)
-        if done.exit_code != 0:
-            output = (done.stderr + done.stdout).decode(errors="replace")[-1200:]
-            raise MachineError(f"'{' '.join(argv)}' in {self.name}: exit code {done.exit_code}: {output}")
-        return done.stdout.decode(errors="replace")
+        result = self.run(argv, timeout=timeout)
+        if result.exit_code != 0:
+            output = (result.stderr + result.stdout).decode(errors="replace")[-1200:]
+            raise MachineError(f"'{' '.join(argv)}' in {self.name}: exit code {result.exit_code}: {output}")
+        return result.stdout.decode(errors="replace")
 
     def put(self, source: Path, target: str) -> None:
         """Copy a file or a directory into the running machine; ``target`` is absolute there. Raises MachineError."""

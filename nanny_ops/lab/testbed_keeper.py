@@ -119,9 +119,9 @@ def stop(directory: Path) -> None:
     process = Process.read(directory / PROCESS)
     if process is not None and process.alive:
         os.kill(process.pid, signal.SIGTERM)
-        ends = time.monotonic() + STOP_DEADLINE
+        deadline = time.monotonic() + STOP_DEADLINE
         while process.alive:
-            if time.monotonic() > ends:
+            if time.monotonic() > deadline:
                 raise MachineError(f"The testbed of {directory} does not end; its process is {process.pid}.")
             time.sleep(POLL_INTERVAL)
     sweep()
@@ -153,10 +153,10 @@ def switch(directory: Path, request: str, name: str) -> None:
         raise MachineError(f"It is not done: {request} {name}; see {directory / LOG}.")
 
 
-def _fulfilled(directory: Path, process: Process, ends: float) -> bool:
+def _fulfilled(directory: Path, process: Process, deadline: float) -> bool:
     """Wait until a request is done; False if the keeper has exited or the time is over."""
     while (directory / REQUEST).exists():
-        if not process.alive or time.monotonic() > ends:
+        if not process.alive or time.monotonic() > deadline:
             return False
         time.sleep(POLL_INTERVAL)
     return True
@@ -196,7 +196,7 @@ def _linger(testbed: Testbed, note: Path, needed_by: Process | None, until: floa
             return "its time is over"
         fulfil(note.parent, testbed)
         if testbed.plane is not None and not testbed.plane.child.running:
-            raise MachineError(f"The control plane has ended; it said:\n{testbed.plane.child.output()[-2000:]}")
+            raise MachineError(f"The control plane has ended; its output:\n{testbed.plane.child.output()[-2000:]}")
         time.sleep(POLL_INTERVAL)
 
 

@@ -66,7 +66,7 @@ class SimulatedInside:
         with tempfile.TemporaryDirectory(dir=machine.directory) as name:
             given, out, err = (Path(name, leaf) for leaf in ("in", "out", "err"))
             given.write_bytes(stdin)
-            done = run_to_files(
+            result = run_to_files(
                 [*words, str(given), *argv],
                 timeout=MAX_RUNTIME,
                 stdout=out,
@@ -76,8 +76,8 @@ class SimulatedInside:
                 grace=GRACE,
             )
             # Output that the agent does not read leaves the program blocked.
-            hangs = done.stdout_truncated or done.stderr_truncated or done.timed_out
-            return Ended(None if hangs else done.exit_code, out.read_bytes(), err.read_bytes())
+            hangs = result.stdout_truncated or result.stderr_truncated or result.timed_out
+            return Ended(None if hangs else result.exit_code, out.read_bytes(), err.read_bytes())
 
     def read(self, guest: Guest, path: str) -> bytes:
         """Return a file's content. Raises OSError."""

@@ -32,17 +32,17 @@ def mark(kind: str, vmid: int | None, *, run: Run, environ: Mapping[str, str], r
 def _of_container(vmid: int | None, run: Run, environ: Mapping[str, str]) -> str:
     argv = ["pct", "exec", str(vmid), "--", "cat", "/proc/1/stat"]
     try:
-        done = run(argv, timeout=QUERY_TIMEOUT, env=environ, cwd="/", cap=65536)
+        result = run(argv, timeout=QUERY_TIMEOUT, env=environ, cwd="/", cap=65536)
     except ProgramMissing as error:
         raise _refusal(Outcome.NO_PROXMOX, "pct is not installed here: this is not a Proxmox VE node.") from error
-    stderr = done.stderr.decode("utf-8", "replace").strip()
-    if done.exit_code == 0:
-        return _start(done.stdout.decode("utf-8", "replace"))
+    stderr = result.stderr.decode("utf-8", "replace").strip()
+    if result.exit_code == 0:
+        return _start(result.stdout.decode("utf-8", "replace"))
     if "not running" in stderr:
         raise _refusal(Outcome.TARGET_STOPPED, f"Container {vmid} is not running; it is not started.")
     if "does not exist" in stderr:
         raise _refusal(Outcome.TARGET_UNKNOWN, f"There is no container {vmid} on this node.")
-    state = "does not answer" if done.timed_out else f"cannot be asked: {plain(stderr[:300])}"
+    state = "does not answer" if result.timed_out else f"cannot be asked: {plain(stderr[:300])}"
     raise MachineError(f"Container {vmid} {state}.")
 
 
@@ -66,5 +66,5 @@ def _start(stat: str) -> str:
     return words[19]
 
 
-def _refusal(outcome: Outcome, sentence: str) -> VerbRefused:
-    return VerbRefused(sentence, outcome=outcome.value)
+def _refusal(outcome: Outcome, message: str) -> VerbRefused:
+    return VerbRefused(message, outcome=outcome.value)

@@ -26,37 +26,37 @@ def adopt(jobs_dir: Path, job_id: str) -> JobState | None:
     directory = job_store.directory_of(jobs_dir, job_id)
     for name in () if directory.exists() else (REBOOTS, PRUNES):
         old = jobs_dir.with_name(name) / job_id
-        kept = _read(old / "order.json")
-        if kept is None:
+        stored = _read(old / "order.json")
+        if stored is None:
             continue
         if job_store.is_held(old) or job_id in target_lock.holders(target_lock.folder_of(jobs_dir)).values():
-            return JobState(job_id=job_id, phase=JobPhase.RUNNING, claim=str(kept["order"].get("claim", "")))
-        _adopt_reboot(jobs_dir, old, kept) if name == REBOOTS else _adopt_prune(jobs_dir, old, kept)
+            return JobState(job_id=job_id, phase=JobPhase.RUNNING, claim=str(stored["order"].get("claim", "")))
+        _adopt_reboot(jobs_dir, old, stored) if name == REBOOTS else _adopt_prune(jobs_dir, old, stored)
         shutil.rmtree(old, ignore_errors=True)
     return None
 
 
-def _adopt_reboot(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
+def _adopt_reboot(jobs_dir: Path, old: Path, stored: dict[str, Any]) -> None:
     """Adopt a started reboot; one that was only prepared may be started again."""
     if not (old / "started").exists():
         return
     result = _read(old / "result.json") or {}
-    job = msgspec.convert(_renamed(kept["order"], "reboot_id"), RebootJob)
-    facts = {"before": kept["before"], "problem": result.get("problem", ""), "stopped": bool(result.get("stopped"))}
-    started = str(kept["before"]).partition("/")[0].encode()
-    _write(jobs_dir, job, kept, facts, {"started": started})
+    job = msgspec.convert(_renamed(stored["order"], "reboot_id"), RebootJob)
+    facts = {"before": stored["before"], "problem": result.get("problem", ""), "stopped": bool(result.get("stopped"))}
+    started = str(stored["before"]).partition("/")[0].encode()
+    _write(jobs_dir, job, stored, facts, {"started": started})
 
 
-def _adopt_prune(jobs_dir: Path, old: Path, kept: dict[str, Any]) -> None:
+def _adopt_prune(jobs_dir: Path, old: Path, stored: dict[str, Any]) -> None:
     """Adopt a snapshot removal; a new process does the rest, since removal is idempotent."""
     result = _read(old / "result.json") or {}
-    job = msgspec.convert(_renamed(kept["order"], "prune_id"), PruneJob)
+    job = msgspec.convert(_renamed(stored["order"], "prune_id"), PruneJob)
     removals = [Removal(**removal) for removal in result.get("removals", ())]
     outcome = str(result.get("outcome", ""))
     found = JobResult(
-        outcome=outcome, reason=str(result.get("reason", "")), started_at=kept["begun_at"], removals=removals
+        outcome=outcome, reason=str(result.get("reason", "")), started_at=stored["begun_at"], removals=removals
     )
-    _write(jobs_dir, job, kept, {}, {job_store.RESULT if outcome else job_store.PARTIAL: msgspec.json.encode(found)})
+    _write(jobs_dir, job, stored, {}, {job_store.RESULT if outcome else job_store.PARTIAL: msgspec.json.encode(found)})
 
 
 def _renamed(order: dict[str, Any], key: str) -> dict[str, Any]:
@@ -66,9 +66,9 @@ def _renamed(order: dict[str, Any], key: str) -> dict[str, Any]:
 
 
 def _write(
-    jobs_dir: Path, job: RebootJob | PruneJob, kept: dict[str, Any], facts: dict[str, Any], files: dict[str, bytes]
+    jobs_dir: Path, job: RebootJob | PruneJob, stored: dict[str, Any], facts: dict[str, Any], files: dict[str, bytes]
 ) -> None:
-    known = {"seal": job_store.seal(job), "began": kept["begun_at"], **facts}
+    known = {"seal": job_store.seal(job), "began": stored["begun_at"], **facts}
     line = json.dumps({"event": "fact", "facts": known}).encode() + b"\n"
     job_store.write_order(jobs_dir, job, {JOURNAL: line, **files})
 

@@ -85,8 +85,8 @@ def _run_supervisor(wire: socket.socket, servers: tuple[int, int]) -> None:
 def _handle(wire: socket.socket) -> int:
     wire.settimeout(REQUEST_TIMEOUT)
     content = bytearray()
-    while len(content) < CAP and (piece := wire.recv(65536)):
-        content += piece
+    while len(content) < CAP and (chunk := wire.recv(65536)):
+        content += chunk
     request = json.loads(content)
     os.environ.clear()
     os.environ.update(request["environ"])

@@ -99,20 +99,22 @@ class _Inspection:
         if seconds < 1:
             return batch.results(b"", problem)
         try:
-            done = place.execute(batch.argv(place.search_path, seconds), seconds + 2)
+            result = place.execute(batch.argv(place.search_path, seconds), seconds + 2)
         except VerbRefused as error:
             if error.details["outcome"] in {Outcome.TARGET_UNKNOWN, Outcome.NO_PROXMOX}:
                 raise
             return batch.results(b"", error.message)
         except OSError as error:
             return batch.results(b"", f"The command could not be started: {error.strerror}.")
-        if done.timed_out:
+        if result.timed_out:
             problem = f"The {place.name} does not respond; it may be frozen or overloaded."
-        elif done.stdout_truncated:
+        elif result.stdout_truncated:
             problem = "The step's output is too large."
-        elif done.exit_code != 0 or done.seconds < seconds - max(line.seconds for line in batch.pipelines) - 1:
-            problem = f"The {place.name} cannot run commands: {error_text(done) or 'it may lack processes or memory'}."
-        return batch.results(done.stdout, problem)
+        elif result.exit_code != 0 or result.seconds < seconds - max(line.seconds for line in batch.pipelines) - 1:
+            problem = (
+                f"The {place.name} cannot run commands: {error_text(result) or 'it may lack processes or memory'}."
+            )
+        return batch.results(result.stdout, problem)
 
     def _trace(self, index: int, request: TraceRequest) -> TraceResult:
         from nanny_ops.machine.ebpf import run_trace  # most steps have no trace

@@ -39,15 +39,17 @@ def _check_script(script: ScriptJob | HookScript) -> Problem | None:
     if hashlib.sha256(script.script).hexdigest() != script.sha256:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The script on disk is not the one that was verified.")
     try:
-        good = {mark.public_key for mark in script.signatures if _is_valid(script, mark)} if script.threshold else set()
+        valid = (
+            {mark.public_key for mark in script.signatures if _is_valid(script, mark)} if script.threshold else set()
+        )
     except (MachineError, ValidationFailed) as error:
         return Problem(Outcome.SIGNATURE_UNCHECKED, f"{error.message} The script was not run.")
-    if len(good) >= script.threshold:
+    if len(valid) >= script.threshold:
         return None
-    sentence = (
-        f"Only {len(good)} of {script.threshold} signatures of the script were valid at its start; it was not run."
+    message = (
+        f"Only {len(valid)} of {script.threshold} signatures of the script were valid at its start; it was not run."
     )
-    return Problem(Outcome.SIGNATURE_INVALID, sentence)
+    return Problem(Outcome.SIGNATURE_INVALID, message)
 
 
 def _is_valid(script: ScriptJob | HookScript, mark: KeySignature) -> bool:

@@ -54,10 +54,10 @@ def launch(directory: Path, seal: str, *, launcher: Launcher | None = None) -> N
     It runs only the order with this seal, even if the directory has changed. Without a seal it can only record that the
     job was cancelled.
     """
-    done = (launcher or fork_client.launch)(directory, seal)
-    if done.exit_code not in (0, BUSY) and not _has_supervisor(directory):
-        stderr = done.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
-        raise MachineError(f"The supervisor of a job did not start (exit code {done.exit_code}): {' '.join(stderr)}")
+    result = (launcher or fork_client.launch)(directory, seal)
+    if result.exit_code not in (0, BUSY) and not _has_supervisor(directory):
+        stderr = result.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
+        raise MachineError(f"The supervisor of a job did not start (exit code {result.exit_code}): {' '.join(stderr)}")
 
 
 def start(jobs_dir: Path, job: Job, *, launch: Launch = launch) -> JobState:
@@ -181,9 +181,9 @@ def _count_recovery(directory: Path) -> bool:
 
 def _has_supervisor(directory: Path) -> bool:
     """Return whether another supervisor has the job; of two that start at once, only one gets the unit name."""
-    ends = time.monotonic() + RIVAL_TIMEOUT
+    deadline = time.monotonic() + RIVAL_TIMEOUT
     while not is_held(directory) and read_result(directory) is None:
-        if time.monotonic() > ends:
+        if time.monotonic() > deadline:
             return False
         time.sleep(LOCK_PAUSE)
     return True

@@ -118,9 +118,9 @@ def transient(directory: Path, seal: str, token: Callable[[int], str] = secrets.
     While a script outlives its supervisor the unit's name is taken, and the next supervisor's gets a suffix.
     """
     path = os.environ.get("PATH", os.defpath)
-    done = run(unit_argv(directory, seal, path), timeout=LAUNCH, cwd="/", cap=CAP)
-    if done.exit_code == 0 or _UNIT_EXISTS not in done.stderr:
-        return done
+    result = run(unit_argv(directory, seal, path), timeout=LAUNCH, cwd="/", cap=CAP)
+    if result.exit_code == 0 or _UNIT_EXISTS not in result.stderr:
+        return result
     return run(unit_argv(directory, seal, path, f"-{token(3)}"), timeout=LAUNCH, cwd="/", cap=CAP)
 
 
@@ -167,15 +167,15 @@ def _outside(
 ) -> ProcessResult:
     if shutil.which(argv[0], path=env["PATH"]) is None:
         raise ProgramMissing(f"{argv[0]} cannot be started here: it is not in {env['PATH']}.", program=argv[0])
-    done = run(
+    result = run(
         unsandboxed_argv(argv, timeout + grace, env), timeout=timeout, cwd=cwd, cap=cap, grace=grace, stdin=stdin
     )
-    return replace(done, argv=tuple(argv))
+    return replace(result, argv=tuple(argv))
 
 
-def unsandboxed_argv(argv: Sequence[str], longest: float, env: Mapping[str, str]) -> list[str]:
+def unsandboxed_argv(argv: Sequence[str], max_seconds: float, env: Mapping[str, str]) -> list[str]:
     """Return the command that runs a program in an unnamed unit, connected to this process's input and output."""
-    properties = {"RuntimeMaxSec": math.ceil(longest), "TimeoutStopSec": STOP, "TasksMax": TASKS}
+    properties = {"RuntimeMaxSec": math.ceil(max_seconds), "TimeoutStopSec": STOP, "TasksMax": TASKS}
     return [*_call(["--wait", "--pipe"], properties, env), "--", *_escape_dollars(argv)]
 
 
@@ -184,7 +184,7 @@ def _escape_dollars(argv: Sequence[str]) -> list[str]:
 
     The alternative, --expand-environment=no, needs systemd 254.
     """
-    return [word.replace("$", "$$") for word in argv]
+    return [argument.replace("$", "$$") for argument in argv]
 
 
 def _call(options: Sequence[str], properties: Mapping[str, object], env: Mapping[str, str]) -> list[str]:

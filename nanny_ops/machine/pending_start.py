@@ -75,7 +75,7 @@ def resume(folder: Path, launch: Launch = launch) -> str:
     try:
         if not list_pending(folder):
             return ""
-        done = launch(folder)
+        result = launch(folder)
     except (MachineError, OSError) as error:
         return str(error)
-    return "" if done.exit_code == 0 else done.stderr.decode("utf-8", "replace").strip()[-300:]
+    return "" if result.exit_code == 0 else result.stderr.decode("utf-8", "replace").strip()[-300:]

@@ -17,7 +17,7 @@ from nanny_ops.protocol.diagnosis import StepResults
 
 def perform_step(request: RunStep) -> StepResults:
     """Return the results of a step; blocks. Raises VerbRefused, MachineError."""
-    done = launcher.unsandboxed_runner()(
+    result = launcher.unsandboxed_runner()(
         [sys.executable, "-P", "-m", "nanny_ops.machine.inspection"],
         stdin=msgspec.json.encode(request),
         timeout=RunStep.seconds,
@@ -26,10 +26,10 @@ def perform_step(request: RunStep) -> StepResults:
         cap=ANSWER_CAP,
         grace=2.0,
     )
-    if done.timed_out:
+    if result.timed_out:
         raise MachineError(f"The step did not end within {RunStep.seconds} s.")
-    results = read_reply(done.stdout[HEAD.size :]) if done.exit_code == 0 else None
+    results = read_reply(result.stdout[HEAD.size :]) if result.exit_code == 0 else None
     if not isinstance(results, StepResults):
-        reason = done.stderr.decode("utf-8", "replace").strip().rpartition("\n")[2]
-        raise MachineError(f"The step failed with exit code {done.exit_code}: {reason[:300]}")
+        reason = result.stderr.decode("utf-8", "replace").strip().rpartition("\n")[2]
+        raise MachineError(f"The step failed with exit code {result.exit_code}: {reason[:300]}")
     return results

@@ -70,8 +70,8 @@ class PruneRun:
         """Remove the order's snapshots and summarize. Raises StepFailed, MachineError before any removal."""
         credentials = access.read(self.directory.parent)
         if credentials is None:
-            sentence = "Removing snapshots needs access to the Proxmox VE API, which is not set up for jobs here."
-            raise StepFailed(Outcome.NO_PROXMOX, sentence)
+            message = "Removing snapshots needs access to the Proxmox VE API, which is not set up for jobs here."
+            raise StepFailed(Outcome.NO_PROXMOX, message)
         with contextlib.closing(self.connect(credentials.access)) as api:
             until = self.pace.tick() + self.job.timeout_seconds
             node = credentials.node or local_node(api, os.uname().nodename.partition(".")[0])
@@ -103,10 +103,10 @@ class PruneRun:
             if item is None:
                 self._note(candidate, "gone", "It no longer existed.")
             elif not self._is_ours(candidate, item):
-                sentence = (
+                message = (
                     f"Neither it nor a local record shows that {candidate.operation_id} created it; it was not removed."
                 )
-                self._note(candidate, "refused", sentence)
+                self._note(candidate, "refused", message)
             else:
                 upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace)
                 self._note(candidate, "removed", _children(candidate.name, existing), upid)

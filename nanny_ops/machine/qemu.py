@@ -120,8 +120,8 @@ class Qemu:
         place = folder(call.job_id)
         try:
             self.inside.await_ready(READY)
-            done = self.inside.sh(container_scripts.PREPARE, place)
-            if problem := self._failure(done, "a private folder could not be created in /var/tmp"):
+            result = self.inside.sh(container_scripts.PREPARE, place)
+            if problem := self._failure(result, "a private folder could not be created in /var/tmp"):
                 return problem
             self.inside.write(f"{place}/script", call.script.read_bytes())
             return self._verify(call)
@@ -154,11 +154,11 @@ class Qemu:
         """Kill the script's whole session inside the machine. Raises MachineError."""
         self.inside.sh(container_scripts.HALT, folder(job_id))
 
-    def explain(self, done: ProcessResult) -> Problem | None:
+    def explain(self, result: ProcessResult) -> Problem | None:
         """Return the client's explanation if it could not determine the script's result."""
-        if done.exit_code != LOST:
+        if result.exit_code != LOST:
             return None
-        last = done.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
+        last = result.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
         if not last or not last[0].startswith(SIGN):
             return None
         word, _, reason = last[0].removeprefix(SIGN).partition(" ")
@@ -190,23 +190,23 @@ class Qemu:
             ended = self.inside.run(words, seconds=seconds + COMMAND_MARGIN)
         except MachineError as error:
             code, stdout, stderr = None, b"", error.message.encode()
-            late = isinstance(error, GuestProgramUnfinished)
+            timed_out = isinstance(error, GuestProgramUnfinished)
         else:
-            code, stdout, stderr, late = _code(ended), ended.stdout, ended.stderr, False
+            code, stdout, stderr, timed_out = _code(ended), ended.stdout, ended.stderr, False
         passed = time.monotonic() - start_time
         return ProcessResult(
-            argv=tuple(argv), exit_code=code, stdout=stdout, stderr=stderr, timed_out=late, seconds=passed
+            argv=tuple(argv), exit_code=code, stdout=stdout, stderr=stderr, timed_out=timed_out, seconds=passed
         )
 
     def _verify(self, call: Call) -> Problem | None:
         place, wanted = folder(call.job_id), call.interpreter.looked_up
         chmod = self.inside.run(["chmod", "0700", f"{place}/script"])
         verify = f"PATH={STANDARD_PATH}\n{container_scripts.VERIFY}"
-        done = self.inside.sh(verify, f"{place}/script", call.interpreter.path, wanted)
-        for result in (chmod, done):
+        completed = self.inside.sh(verify, f"{place}/script", call.interpreter.path, wanted)
+        for result in (chmod, completed):
             if problem := self._failure(result, "the script could not be verified"):
                 return problem
-        values = parse_fields(done.stdout)
+        values = parse_fields(completed.stdout)
         if "lacks" in values:
             return Problem(Outcome.UNSUPPORTED, f"Machine {self.vmid} lacks the program {plain(values['lacks'])}.")
         if values.get("sha256") != call.sha256:
@@ -216,22 +216,22 @@ class Qemu:
             return interpreter_missing(wanted or call.interpreter.path, f"machine {self.vmid}")
         return None
 
-    def _failure(self, done: Ended, subject: str) -> Problem | None:
-        if done.exit_code == 0:
+    def _failure(self, result: Ended, subject: str) -> Problem | None:
+        if result.exit_code == 0:
             return None
-        stderr = done.stderr.decode("utf-8", "replace").strip()
+        stderr = result.stderr.decode("utf-8", "replace").strip()
         if _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Machine {self.vmid} has no space left in /var/tmp.")
-        message = f"In machine {self.vmid} {subject} (exit code {_code(done)}): {plain(stderr[:300])}"
+        message = f"In machine {self.vmid} {subject} (exit code {_code(result)}): {plain(stderr[:300])}"
         return Problem(Outcome.AGENT_ERROR, message)
 
     def _query_state(self, job_id: str) -> RunState:
         try:
-            done = self.inside.sh(container_scripts.RUN_STATE, folder(job_id))
+            result = self.inside.sh(container_scripts.RUN_STATE, folder(job_id))
         except MachineError:
             return RunState.UNHEARD
-        word = done.stdout.decode("utf-8", "replace").strip()
-        return RunState(word) if done.exit_code == 0 and word in set(RunState) else RunState.UNHEARD
+        state = result.stdout.decode("utf-8", "replace").strip()
+        return RunState(state) if result.exit_code == 0 and state in set(RunState) else RunState.UNHEARD
 
 
 def _code(ended: Ended) -> int | None:

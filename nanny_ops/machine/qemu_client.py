@@ -101,15 +101,17 @@ class Session:
         until = self.tick() + STOPPED_GRACE
         while True:
             try:
-                done = self.inside.sh(BEGIN, self.folder, container_scripts.SUPERVISE, *command)
+                result = self.inside.sh(BEGIN, self.folder, container_scripts.SUPERVISE, *command)
             except _TRANSIENT as error:
                 if self.tick() >= until:
                     return problem_of(error)
                 self.sleep(MAX_PAUSE)
             else:
-                stderr = done.stderr.decode("utf-8", "replace").strip()[:300]
+                stderr = result.stderr.decode("utf-8", "replace").strip()[:300]
                 return (
-                    None if done.exit_code == 0 else Problem(Outcome.AGENT_ERROR, f"It could not be started: {stderr}")
+                    None
+                    if result.exit_code == 0
+                    else Problem(Outcome.AGENT_ERROR, f"It could not be started: {stderr}")
                 )
 
     def follow(self) -> int | Problem:
@@ -139,15 +141,15 @@ class Session:
 
     def _poll(self) -> tuple[int, bool]:
         """Relay new output; return the run's state and whether there was any."""
-        done = self.inside.sh(POLL, self.folder, str(self.out), str(self.err), str(CHUNK_SIZE))
-        if done.exit_code not in (RUNNING, ENDED, GONE):
-            raise GuestProgramLost(f"Polling the script failed with exit code {done.exit_code}.")
-        for stream, piece in ((self.stdout, done.stdout), (self.stderr, done.stderr)):
-            stream.write(piece)
+        result = self.inside.sh(POLL, self.folder, str(self.out), str(self.err), str(CHUNK_SIZE))
+        if result.exit_code not in (RUNNING, ENDED, GONE):
+            raise GuestProgramLost(f"Polling the script failed with exit code {result.exit_code}.")
+        for stream, chunk in ((self.stdout, result.stdout), (self.stderr, result.stderr)):
+            stream.write(chunk)
             stream.flush()
-        self.out += len(done.stdout)
-        self.err += len(done.stderr)
-        return done.exit_code, bool(done.stdout or done.stderr)
+        self.out += len(result.stdout)
+        self.err += len(result.stderr)
+        return result.exit_code, bool(result.stdout or result.stderr)
 
     def _code(self) -> int:
         while True:

@@ -10,7 +10,7 @@ READY, STOPPING, ALIVE = "READY=1", "STOPPING=1", "WATCHDOG=1"
 SEND_TIMEOUT = 5.0
 
 
-def notify(word: str, environ: Mapping[str, str]) -> bool:
+def notify(state: str, environ: Mapping[str, str]) -> bool:
     """Send a state and return whether systemd listens; failures are logged."""
     address = environ.get("NOTIFY_SOCKET", "")
     if not address.startswith(("/", "@")):
@@ -18,9 +18,9 @@ def notify(word: str, environ: Mapping[str, str]) -> bool:
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sender:
             sender.settimeout(SEND_TIMEOUT)
-            sender.sendto(word.encode(), "\0" + address[1:] if address.startswith("@") else address)
+            sender.sendto(state.encode(), "\0" + address[1:] if address.startswith("@") else address)
     except OSError as error:
-        log.warning("event=systemd_deaf word=%s reason=%r", word, str(error))
+        log.warning("event=systemd_deaf word=%s reason=%r", state, str(error))
         return False
     return True
 

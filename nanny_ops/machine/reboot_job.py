@@ -110,11 +110,11 @@ class RebootRun:
         self._begin()
         argv = ["systemctl", "reboot", f"--message=nanny-ops: {_wall_message(self.job)}"]
         try:
-            done = self.run(argv, timeout=self.job.timeout_seconds + MARGIN, env=self.environ, cwd="/", cap=65536)
+            result = self.run(argv, timeout=self.job.timeout_seconds + MARGIN, env=self.environ, cwd="/", cap=65536)
         except (MachineError, OSError) as error:
             self.problem = str(error)
         else:
-            self.problem = _problem(done)
+            self.problem = _problem(result)
 
     def _reboot_guest(self, vmid: int) -> None:
         """Reboot a guest; it is recorded as a pending start from its shutdown until it runs again."""
@@ -173,8 +173,8 @@ class RebootRun:
             return Outcome.NOT_REBOOTED, f"It did not reboot: {name} is still {after}. {reason}"
         if self.problem:
             return Outcome.NOT_REBOOTED, f"It did not reboot: {self.problem}"
-        sentence = f"It was asked to reboot and did not come up again within {self.job.timeout_seconds} s."
-        return Outcome.TARGET_LOST, sentence
+        message = f"It was asked to reboot and did not come up again within {self.job.timeout_seconds} s."
+        return Outcome.TARGET_LOST, message
 
 
 def shutdown_seconds(job: RebootJob) -> int:
@@ -182,13 +182,13 @@ def shutdown_seconds(job: RebootJob) -> int:
     return max(SHUT_DOWN, job.timeout_seconds - START_UP)
 
 
-def _problem(done: ProcessResult) -> str:
-    if done.timed_out:
-        return f"{done.argv[0]} did not come back in time."
-    if done.exit_code == 0:
+def _problem(result: ProcessResult) -> str:
+    if result.timed_out:
+        return f"{result.argv[0]} did not come back in time."
+    if result.exit_code == 0:
         return ""
-    stderr = done.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
-    return f"{' '.join(done.argv[:2])} ended with exit code {done.exit_code}: {plain(' '.join(stderr)[:300])}"
+    stderr = result.stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
+    return f"{' '.join(result.argv[:2])} ended with exit code {result.exit_code}: {plain(' '.join(stderr)[:300])}"
 
 
 def _wall_message(job: RebootJob) -> str:

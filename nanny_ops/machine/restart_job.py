@@ -62,10 +62,10 @@ def restart(directory: Path, job: RestartJob, path: str, run: Run = run) -> JobR
     argv = [*limited, "sh", "-c", _SCRIPT, "sh", job.unit.removesuffix(".service")]
     atomic_file.replace(directory / "started", b"")
     try:
-        done = target.execute(argv, job.timeout_seconds + 2)
+        result = target.execute(argv, job.timeout_seconds + 2)
     except VerbRefused as error:
         return JobResult(outcome=error.details["outcome"], reason=error.message)
     failed = Outcome.SCRIPT_FAILED, "{unit} could not be restarted. {error}"
-    outcome, text = _TIMED_OUT if done.timed_out else _BY_EXIT_CODE.get(done.exit_code, failed)
-    reason = text.format(unit=job.unit, target=target.name, error=error_text(done)).strip()
+    outcome, text = _TIMED_OUT if result.timed_out else _BY_EXIT_CODE.get(result.exit_code, failed)
+    reason = text.format(unit=job.unit, target=target.name, error=error_text(result)).strip()
     return JobResult(outcome=outcome.value, reason=reason)

@@ -59,37 +59,37 @@ class ScopeExec:
 
     def pid(self) -> int | None:
         """Return the node's process ID of a guest, or None if it has none. Raises VerbRefused."""
-        done = self._on_node(
+        result = self._on_node(
             ["qm" if self.scope.type == "vm" else "pct", "status", str(self.scope.vmid), "--verbose"], 10
         )
-        match = re.search(rb"^pid: (\d+)$", done.stdout, re.MULTILINE)
+        match = re.search(rb"^pid: (\d+)$", result.stdout, re.MULTILINE)
         return int(match[1]) if match and int(match[1]) > 1 else None
 
     def _on_node(self, argv: Sequence[str], seconds: int) -> ProcessResult:
         environment = {"PATH": Host(self.path).environment()["PATH"], "LC_ALL": "C"}
         try:
-            done = self.run(argv, timeout=seconds + COMMAND_MARGIN, env=environment, cwd="/", cap=MAX_OUTPUT, grace=1)
+            result = self.run(argv, timeout=seconds + COMMAND_MARGIN, env=environment, cwd="/", cap=MAX_OUTPUT, grace=1)
         except ProgramMissing as error:
             message = f"{argv[0]} is not installed: this is not a Proxmox VE node."
             raise VerbRefused(message, outcome=Outcome.NO_PROXMOX.value) from error
         for pattern, outcome, message in _FAILURES:
-            if done.exit_code and re.search(pattern, error_text(done)):
+            if result.exit_code and re.search(pattern, error_text(result)):
                 raise VerbRefused(message.format(self.name), outcome=outcome.value)
-        return done
+        return result
 
 
-def error_text(done: ProcessResult) -> str:
+def error_text(result: ProcessResult) -> str:
     """Return the end of a program's standard error as one printable line."""
-    return plain(" ".join(done.stderr[-400:].decode("utf-8", "replace").split()))
+    return plain(" ".join(result.stderr[-400:].decode("utf-8", "replace").split()))
 
 
-def _from_json(done: ProcessResult) -> ProcessResult:
+def _from_json(result: ProcessResult) -> ProcessResult:
     """Return the result of the program in the VM; qm prints it as JSON with one character per byte."""
     try:
-        status = json.loads(done.stdout)
+        status = json.loads(result.stdout)
         stdout, stderr = (status.get(key, "").encode("latin-1", "replace") for key in ("out-data", "err-data"))
     except (ValueError, AttributeError):
-        return replace(done, stdout=b"", exit_code=done.exit_code or None)
+        return replace(result, stdout=b"", exit_code=result.exit_code or None)
     return replace(
-        done, exit_code=status.get("exitcode"), stdout=stdout, stderr=stderr, timed_out=not status.get("exited")
+        result, exit_code=status.get("exitcode"), stdout=stdout, stderr=stderr, timed_out=not status.get("exited")
     )

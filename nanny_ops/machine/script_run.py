@@ -100,12 +100,12 @@ class ScriptRun:
     sleep: Callable[[float], None] = time.sleep
     tick: Callable[[], float] = time.monotonic
     start: Callable[..., ProcessResult] = run_to_files
-    #: Seconds without output until ``silent`` is called, a quarter of the script's own time at most; 0 never.
+    #: Seconds without output until ``on_stall`` is called, a quarter of the script's own time at most; 0 never.
     stall: float = 0.0
     #: Receives the seconds, and the filename prefix of the outputs that have stopped growing.
-    silent: Callable[[float, str], None] = lambda _seconds, _prefix: None
+    on_stall: Callable[[float, str], None] = lambda _seconds, _prefix: None
     #: Called when a stalled script prints again, and when any script ends.
-    spoke: Callable[[], None] = lambda: None
+    on_output: Callable[[], None] = lambda: None
     #: Whether a script may be copied and started in one call; a truncated one is still not started.
     at_once: bool = False
 
@@ -120,8 +120,8 @@ class ScriptRun:
         on_start()
         stopping = self._stopping(call, prefix)
         argv, stdin = handover or (self.target.argv(call), None)
-        done = self._start(argv, call, stopping, prefix, **({} if stdin is None else {"stdin": stdin}))
-        return self._end(call, done, stopping, prefix)
+        result = self._start(argv, call, stopping, prefix, **({} if stdin is None else {"stdin": stdin}))
+        return self._end(call, result, stopping, prefix)
 
     def resume(self, call: Call, *, prefix: str = "") -> Verdict | None:
         """Attach to a script that another process started and wait for its end; None if it is gone."""
@@ -147,10 +147,10 @@ class ScriptRun:
         cancel = Cancel(self.directory / "cancel", lambda: self.target.halt(call.job_id), self.needs_halt, self.tick)
         stall = min(self.stall, call.timeout / 4)
 
-        def noticed(seconds: float) -> None:
-            self.silent(seconds, prefix)
+        def on_stall(seconds: float) -> None:
+            self.on_stall(seconds, prefix)
 
-        silence = StallDetector(self._outputs(prefix), stall, self.cap, noticed, self.spoke, self.tick)
+        silence = StallDetector(self._outputs(prefix), stall, self.cap, on_stall, self.on_output, self.tick)
         return _Stopping(cancel, silence)
 
     def _outputs(self, prefix: str) -> tuple[Path, Path]:
@@ -178,60 +178,60 @@ class ScriptRun:
         argv = self.target.follow(call.job_id, (known[0], known[1]))
         return self._start(argv, call, stopping, prefix, append=True)
 
-    def _end(self, call: Call, done: ProcessResult, stopping: "_Stopping", prefix: str) -> Verdict:
-        done, problem = self._reattach(call, done, stopping, prefix)
-        self.spoke()
+    def _end(self, call: Call, result: ProcessResult, stopping: "_Stopping", prefix: str) -> Verdict:
+        result, problem = self._reattach(call, result, stopping, prefix)
+        self.on_output()
         outcome, reason = evaluate(
-            done, call.timeout, stopping.cancel.requested, lambda: problem or self.target.explain(done)
+            result, call.timeout, stopping.cancel.requested, lambda: problem or self.target.explain(result)
         )
         if outcome is Outcome.TIMED_OUT and stopping.silence.longest > call.timeout / 2:
             reason += f" It had printed nothing for its last {stopping.silence.longest:.0f} s."
         try:
             if outcome in (Outcome.TIMED_OUT, Outcome.CANCELLED):
                 self.target.halt(call.job_id)
-                if self.needs_halt and (done.timed_out or done.stopped) and not self._has_ended(call, done):
-                    return Verdict(Outcome.UNKNOWN, f"{_STOP_REASONS[outcome]}, {_MAY_CONTINUE}", done)
+                if self.needs_halt and (result.timed_out or result.stopped) and not self._has_ended(call, result):
+                    return Verdict(Outcome.UNKNOWN, f"{_STOP_REASONS[outcome]}, {_MAY_CONTINUE}", result)
             if outcome not in UNREACHABLE:
                 self.target.unstage(call)
         except (OSError, MachineError) as error:  # the script's result matters more than its cleanup
             self.log(error)
-        return Verdict(outcome, reason, done)
+        return Verdict(outcome, reason, result)
 
-    def _has_ended(self, call: Call, done: ProcessResult) -> bool:
+    def _has_ended(self, call: Call, result: ProcessResult) -> bool:
         """Return whether a script is known to have ended in the target after its local process was killed."""
         for _ in range(HALT_TRIES):
             standing = self.target.run_state(call.job_id)
             if standing in (RunState.ENDED, RunState.GONE):
                 return True
             if standing is RunState.UNHEARD:
-                return self.target.explain(done) is not None  # a stopped or missing target runs no script
+                return self.target.explain(result) is not None  # a stopped or missing target runs no script
             self.sleep(HALT_PAUSE)
         return False
 
     def _reattach(
-        self, call: Call, done: ProcessResult, stopping: "_Stopping", prefix: str
+        self, call: Call, result: ProcessResult, stopping: "_Stopping", prefix: str
     ) -> tuple[ProcessResult, Problem | None]:
         """Reattach for as long as the script keeps running without its local process."""
         until = self.tick() + self.target.deadline(call)
         for _ in range(REATTACH_TRIES):
-            if not (self.needs_halt and _cut_off(done)) or stopping.cancel.requested or self.tick() > until:
+            if not (self.needs_halt and _cut_off(result)) or stopping.cancel.requested or self.tick() > until:
                 break
             standing = self.target.run_state(call.job_id)
             if standing is RunState.GONE:
-                return done, self.target.explain(done) or Problem(
+                return result, self.target.explain(result) or Problem(
                     Outcome.TARGET_LOST,
                     "The script was interrupted from outside, for example by a restart of its container.",
                 )
             if standing is RunState.UNHEARD:
-                if problem := self.target.explain(done):
-                    return done, problem
+                if problem := self.target.explain(result):
+                    return result, problem
                 self.sleep(REATTACH_PAUSE)
                 continue
-            before, done = done, self._follow(call, stopping, prefix)
-            done = replace(done, seconds=before.seconds + done.seconds)
+            before, result = result, self._follow(call, stopping, prefix)
+            result = replace(result, seconds=before.seconds + result.seconds)
             if standing is RunState.ENDED:
                 break
-        return done, None
+        return result, None
 
 
 @dataclass
@@ -247,26 +247,26 @@ class _Stopping:
         return self.cancel()
 
 
-def _cut_off(done: ProcessResult) -> bool:
+def _cut_off(result: ProcessResult) -> bool:
     """Return whether a program may have ended without its script: by a signal, or with a code that wrappers use."""
-    return not done.timed_out and not done.stopped and (done.exit_code is None or not 0 <= done.exit_code < 126)
+    return not result.timed_out and not result.stopped and (result.exit_code is None or not 0 <= result.exit_code < 126)
 
 
 def evaluate(
-    done: ProcessResult, limit: int, cancelled: bool, explain: Callable[[], Problem | None]
+    result: ProcessResult, limit: int, cancelled: bool, explain: Callable[[], Problem | None]
 ) -> tuple[Outcome, str]:
     """Return the outcome and reason of a run."""
     if cancelled:
         return Outcome.CANCELLED, "The order was cancelled; the script and its children were ended."
-    if done.timed_out or (done.seconds >= limit and done.exit_code in ENDED_BY_TIMEOUT):
+    if result.timed_out or (result.seconds >= limit and result.exit_code in ENDED_BY_TIMEOUT):
         return Outcome.TIMED_OUT, f"The script was ended after {limit} s with all its children."
-    if done.exit_code != 0:
+    if result.exit_code != 0:
         problem = explain()
-        return (problem.outcome, problem.reason) if problem else (_ended(done), _failure(done))
-    if done.disk_full:
+        return (problem.outcome, problem.reason) if problem else (_ended(result), _failure(result))
+    if result.disk_full:
         return Outcome.DISK_FULL, "The script succeeded, but no space was left for its output."
     try:
-        packages = parse(done.stdout)
+        packages = parse(result.stdout)
     except ValueError as error:
         return Outcome.BAD_OUTPUT, str(error)
     if not packages:
@@ -274,16 +274,16 @@ def evaluate(
     return Outcome.OK, f"{len(packages)} package{'s' if len(packages) > 1 else ''}."
 
 
-def _ended(done: ProcessResult) -> Outcome:
-    word, outcome = EXIT_OUTCOMES.get(done.exit_code or 0, ("", Outcome.SCRIPT_FAILED))
-    return outcome if word and note.read(done.stdout).ended == word else Outcome.SCRIPT_FAILED
+def _ended(result: ProcessResult) -> Outcome:
+    word, outcome = EXIT_OUTCOMES.get(result.exit_code or 0, ("", Outcome.SCRIPT_FAILED))
+    return outcome if word and note.read(result.stdout).ended == word else Outcome.SCRIPT_FAILED
 
 
-def _failure(done: ProcessResult) -> str:
-    text = masked_end(done.stderr, 4096).decode("utf-8", "replace")
+def _failure(result: ProcessResult) -> str:
+    text = masked_end(result.stderr, 4096).decode("utf-8", "replace")
     lines = [line.strip() for line in text.splitlines() if line.strip()]
     last = f": {plain(lines[-1][:1000])}" if lines else "."
-    return f"The script ended with exit code {shell_code(done.exit_code)}{last}"
+    return f"The script ended with exit code {shell_code(result.exit_code)}{last}"
 
 
 def shell_code(code: int | None) -> int | None:

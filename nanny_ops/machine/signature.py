@@ -28,10 +28,10 @@ def verify(verb: VerifySignature, program: str = PROGRAM) -> SignatureCheck:
         return SignatureCheck(valid=False)
     try:
         with tempfile.TemporaryDirectory(prefix="nanny-signature-") as directory:
-            done = run(_argv(program, Path(directory), verb), timeout=DEADLINE, env=ENVIRONMENT, cap=CAP)
+            result = run(_argv(program, Path(directory), verb), timeout=DEADLINE, env=ENVIRONMENT, cap=CAP)
     except OSError as error:
         raise MachineError(f"A signature cannot be checked: {error}") from error
-    return SignatureCheck(valid=_verdict(done))
+    return SignatureCheck(valid=_verdict(result))
 
 
 def _argv(program: str, directory: Path, verb: VerifySignature) -> list[str]:
@@ -45,13 +45,13 @@ def _argv(program: str, directory: Path, verb: VerifySignature) -> list[str]:
     return [program, "pkeyutl", "-verify", "-pubin", "-rawin", *named]
 
 
-def _verdict(done: ProcessResult) -> bool:
+def _verdict(result: ProcessResult) -> bool:
     """Accept only one of the two known messages with its matching exit code."""
-    if done.exit_code == 0 and GOOD in done.stdout:
+    if result.exit_code == 0 and GOOD in result.stdout:
         return True
-    if done.exit_code == 1 and BAD in done.stdout + done.stderr:
+    if result.exit_code == 1 and BAD in result.stdout + result.stderr:
         return False
-    output = (done.stderr or done.stdout).decode(errors="replace").strip()[:300]
+    output = (result.stderr or result.stdout).decode(errors="replace").strip()[:300]
     raise MachineError(
-        f"OpenSSL cannot check a signature here (OpenSSL 3 is needed): exit {done.exit_code}, {output!r}."
+        f"OpenSSL cannot check a signature here (OpenSSL 3 is needed): exit {result.exit_code}, {output!r}."
     )

@@ -98,29 +98,29 @@ def self_test(order: TryUpdate, find: Callable[[], Versions | None] = find, run:
     if versions is None or order.version not in versions.installed().values():
         raise MachineError(f"There is no version {order.version[:64]} to try.")
     program = str(versions.home(order.version) / "bin/nanny-agent")
-    done = run([program, "self-test", *order.words], timeout=DEADLINE, cwd="/", cap=2**16)
-    if done.exit_code == 0:
+    result = run([program, "self-test", *order.words], timeout=DEADLINE, cwd="/", cap=2**16)
+    if result.exit_code == 0:
         return UpdateTried()
-    output = (done.stderr or done.stdout).decode(errors="replace").strip()[-500:]
-    return UpdateTried(problem=output or f"It ended with {done.exit_code}.")
+    output = (result.stderr or result.stdout).decode(errors="replace").strip()[-500:]
+    return UpdateTried(problem=output or f"It ended with {result.exit_code}.")
 
 
 def check_signatures(order: StageUpdate, verify: Callable[[VerifySignature], SignatureCheck]) -> None:
     """Check that enough signatures are valid. Raises VerbRefused."""
-    message, good = release_message(order.release_id, order.sha256), set[str]()
+    message, valid = release_message(order.release_id, order.sha256), set[str]()
     for signed in order.signatures:
         key = decode(signed.public_key, KEY_SIZE, "public_key")
         raw_signature = decode(signed.signature, SIGNATURE_SIZE, "signature")
         if verify(VerifySignature(public_key=key, message=message, signature=raw_signature)).valid:
-            good.add(signed.public_key)
-    if len(good) < order.threshold:
-        sentence = f"{len(good)} of {order.threshold} keys have signed this release; it was not installed."
-        raise refusal(sentence, Outcome.SIGNATURE_INVALID)
+            valid.add(signed.public_key)
+    if len(valid) < order.threshold:
+        reason = f"{len(valid)} of {order.threshold} keys have signed this release; it was not installed."
+        raise refusal(reason, Outcome.SIGNATURE_INVALID)
 
 
-def refusal(sentence: str, outcome: Outcome = Outcome.UPDATE_FAILED) -> VerbRefused:
+def refusal(message: str, outcome: Outcome = Outcome.UPDATE_FAILED) -> VerbRefused:
     """Return the error for a release that is not installed."""
-    return VerbRefused(sentence, outcome=outcome.value)
+    return VerbRefused(message, outcome=outcome.value)
 
 
 def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None) -> None:
@@ -135,13 +135,13 @@ def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None)
         if size > ARCHIVE_CAP:
             raise refusal(f"An archive of {size} bytes is too large.")
         if free < size * (GROWTH + 1) + RESERVE:
-            sentence = f"{free // 2**20} MiB are free in the versions directory, which is too little for two versions."
-            raise refusal(sentence, Outcome.DISK_FULL)
+            message = f"{free // 2**20} MiB are free in the versions directory, which is too little for two versions."
+            raise refusal(message, Outcome.DISK_FULL)
         left = ARCHIVE_CAP
-        while left > 0 and (piece := source.read(CHUNK_SIZE)):
-            left -= len(piece)
-            checksum.update(piece)
-            copy.write(piece)
+        while left > 0 and (chunk := source.read(CHUNK_SIZE)):
+            left -= len(chunk)
+            checksum.update(chunk)
+            copy.write(chunk)
     if checksum.hexdigest() != order.sha256:
         raise refusal("The archive is not the one whose SHA-256 was ordered.", Outcome.CHECKSUM_MISMATCH)
 
@@ -172,12 +172,12 @@ def _install(
 
 
 def _run(run: Run, argv: list[str], versions: Versions) -> str:
-    done = run(argv, timeout=DEADLINE, env=ENVIRONMENT, cwd="/", cap=2**16)
-    if done.exit_code == 0:
-        return done.stdout.decode(errors="replace").strip()
-    output = (done.stderr or done.stdout).decode(errors="replace").strip()
+    result = run(argv, timeout=DEADLINE, env=ENVIRONMENT, cwd="/", cap=2**16)
+    if result.exit_code == 0:
+        return result.stdout.decode(errors="replace").strip()
+    output = (result.stderr or result.stdout).decode(errors="replace").strip()
     full = "No space left" in output or shutil.disk_usage(versions.prefix).free < CHUNK_SIZE
-    ending = "took too long" if done.timed_out else f"ended with {done.exit_code}: {output[-500:]}"
+    ending = "took too long" if result.timed_out else f"ended with {result.exit_code}: {output[-500:]}"
     raise refusal(f"{Path(argv[0]).name} {ending}", Outcome.DISK_FULL if full else Outcome.UPDATE_FAILED)
 
 
@@ -205,14 +205,14 @@ def lock_versions(versions: Versions) -> Iterator[None]:
         yield
 
 
-def unpack(archive: Path, folder: Path, most: int = MAX_ENTRIES) -> None:
+def unpack(archive: Path, folder: Path, max_entries: int = MAX_ENTRIES) -> None:
     """Write an archive's files below a folder. Raises VerbRefused for any other kind of entry, OSError."""
     left = CONTENT_CAP
     try:
         with tarfile.open(archive, mode="r:*") as tar:
             for number, entry in enumerate(tar):
                 left -= entry.size
-                if number >= most or left < 0:
+                if number >= max_entries or left < 0:
                     raise _refusal("It exceeds the limits of a release.")
                 _extract(tar, entry, folder)
     except (tarfile.TarError, EOFError, ValueError) as error:
@@ -235,5 +235,5 @@ def _extract(tar: tarfile.TarFile, entry: tarfile.TarInfo, folder: Path) -> None
         shutil.copyfileobj(content, file)
 
 
-def _refusal(sentence: str) -> VerbRefused:
-    return VerbRefused(f"The archive was not unpacked. {sentence}", outcome=Outcome.UPDATE_FAILED.value)
+def _refusal(message: str) -> VerbRefused:
+    return VerbRefused(f"The archive was not unpacked. {message}", outcome=Outcome.UPDATE_FAILED.value)

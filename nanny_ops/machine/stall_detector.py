@@ -26,7 +26,7 @@ class StallDetector:
     files: Sequence[Path]
     limit: float
     cap: int
-    noticed: Callable[[float], None] = lambda _seconds: None
+    on_stall: Callable[[float], None] = lambda _seconds: None
     #: Called when output resumes after a reported stall.
     over: Callable[[], None] = lambda: None
     tick: Callable[[], float] = time.monotonic
@@ -47,7 +47,7 @@ class StallDetector:
         self.longest = max(self.longest, silent)
         if self.limit and silent >= self.limit and not self._reported:
             self._reported = True
-            self.noticed(silent)
+            self.on_stall(silent)
 
 
 @dataclass(frozen=True)
@@ -62,11 +62,11 @@ class Notice:
     def begun(self, seconds: float, prefix: str = "") -> None:
         """Record that a script has printed nothing for so long; ``prefix`` is that of its outputs' names."""
         try:
-            sentence = write(self.directory, seconds, self.now(), prefix)
+            message = write(self.directory, seconds, self.now(), prefix)
         except OSError as error:  # the script and its supervisor continue
             self.log(error)
-            sentence = f"The script had printed nothing for {seconds:.0f} s."
-        self.notes.append(f"stalled: {sentence}")
+            message = f"The script had printed nothing for {seconds:.0f} s."
+        self.notes.append(f"stalled: {message}")
 
     def over(self) -> None:
         """Clear the stall: the script has printed something, or has ended."""
@@ -82,9 +82,9 @@ def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> s
     last = [line for name in ("stdout", "stderr") for line in _last_lines(directory / f"{prefix}{name}")]
     suffix = f" Its last output: {' | '.join(last)}" if last else " It has printed nothing at all."
     subject = f"The script of {prefix.rstrip('.')}" if prefix else "The script"
-    sentence = f"{subject} has printed nothing since {since}.{suffix}"
-    (directory / NAME).write_text(sentence)
-    return sentence
+    message = f"{subject} has printed nothing since {since}.{suffix}"
+    (directory / NAME).write_text(message)
+    return message
 
 
 def read(directory: Path) -> str:

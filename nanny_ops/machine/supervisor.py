@@ -140,8 +140,8 @@ class Supervisor:
 
     def _run_script(self, job: ScriptJob, journal: Journal, stack: ExitStack, *, started: bool) -> JobResult:
         if parse_shebang(job.script) is None:
-            sentence = "The script has no '#!' line with the full path of a program."
-            return _result(Verdict(Outcome.INTERPRETER_MISSING, sentence))
+            message = "The script has no '#!' line with the full path of a program."
+            return _result(Verdict(Outcome.INTERPRETER_MISSING, message))
         call, context = self._call(job, stack), self._context(job, journal, stack)
         workflow = Workflow(
             context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
@@ -183,8 +183,8 @@ class Supervisor:
             tick=self.script_pace.tick,
             start=self.start,
             stall=plan.stall_seconds,
-            silent=notice.begun,
-            spoke=notice.over,
+            on_stall=notice.begun,
+            on_output=notice.over,
         )
         api, node, pmxcfs, why_not = self._proxmox(stack) if job.plan else (None, "", PMXCFS, "The order has no plan.")
         pve = PveGuest(api, node, job.vmid, self.pace) if api is not None and job.vmid is not None else None
@@ -249,8 +249,8 @@ class Supervisor:
             return
         until = time.monotonic() + context.job.timeout_seconds + MARGIN
         while (leader := find_live_session(session)) is not None:
-            late = time.monotonic() > until
-            if kill or late or context.cancelled:
+            expired = time.monotonic() > until
+            if kill or expired or context.cancelled:
                 signal_session(leader, signal.SIGTERM if context.cancelled and not kill else signal.SIGKILL)
                 until = min(until, time.monotonic() + ORPHAN_GRACE)
             time.sleep(ORPHAN_PAUSE)
@@ -286,14 +286,14 @@ def _evaluate(job: ScriptJob, verdict: Verdict) -> Verdict:
 
 
 def _result(verdict: Verdict, report: PatchReport | None = None) -> JobResult:
-    done = verdict.done
+    result = verdict.done
     return JobResult(
         outcome=verdict.outcome.value,
         reason=verdict.reason,
-        exit_code=None if done is None else shell_code(done.exit_code),
-        packages=[] if done is None else packages_or_none(done.stdout) or [],
-        stdout_truncated=done is not None and done.stdout_truncated,
-        stderr_truncated=done is not None and done.stderr_truncated,
+        exit_code=None if result is None else shell_code(result.exit_code),
+        packages=[] if result is None else packages_or_none(result.stdout) or [],
+        stdout_truncated=result is not None and result.stdout_truncated,
+        stderr_truncated=result is not None and result.stderr_truncated,
         report=report,
     )
 

@@ -102,7 +102,7 @@ class Target(Protocol):
     def halt(self, job_id: str, /) -> None:
         """Kill the script and its children, if killing the local process does not."""
 
-    def explain(self, done: ProcessResult, /) -> Problem | None:
+    def explain(self, result: ProcessResult, /) -> Problem | None:
         """Return the cause of a failure if it is the target's and not the script's."""
 
     def unstage(self, call: Call, /) -> None:
@@ -153,7 +153,7 @@ class Host:
     def halt(self, job_id: str) -> None:
         """Do nothing: the script's session was killed with the local process."""
 
-    def explain(self, done: ProcessResult) -> Problem | None:
+    def explain(self, result: ProcessResult) -> Problem | None:
         """Return None: the host has no causes outside the script."""
 
     def unstage(self, call: Call) -> None:
@@ -228,16 +228,16 @@ class Lxc:
         """Kill the script's whole session inside the container; killing ``pct exec`` does not."""
         self._run_pct(*self._exec("sh", "-c", container_scripts.HALT, "sh", folder(job_id)))
 
-    def explain(self, done: ProcessResult) -> Problem | None:
+    def explain(self, result: ProcessResult) -> Problem | None:
         """Distinguish a container that stopped, vanished or froze from a script that failed."""
-        stderr = done.stderr.decode("utf-8", "replace").strip()
-        if done.exit_code in (2, 255) and len(stderr.splitlines()) == 1 and self._pct_problem(stderr) is not None:
+        stderr = result.stderr.decode("utf-8", "replace").strip()
+        if result.exit_code in (2, 255) and len(stderr.splitlines()) == 1 and self._pct_problem(stderr) is not None:
             return self._pct_problem(stderr)
-        if done.exit_code == container_scripts.NO_PIPES and _DISK_FULL in stderr:
+        if result.exit_code == container_scripts.NO_PIPES and _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Container {self.vmid} has no space left in /var/tmp.")
-        if done.exit_code == container_scripts.NO_PIPES and stderr.startswith(container_scripts.HAND_OVER_PREFIX):
+        if result.exit_code == container_scripts.NO_PIPES and stderr.startswith(container_scripts.HAND_OVER_PREFIX):
             return self._not_run(stderr.removeprefix(container_scripts.HAND_OVER_PREFIX))
-        if done.exit_code is not None and 0 <= done.exit_code < 126:
+        if result.exit_code is not None and 0 <= result.exit_code < 126:
             return None
         status = self._run_pct("pct", "status", str(self.vmid))
         if status.timed_out or (status.exit_code == 0 and b"stopped" not in status.stdout):
@@ -251,9 +251,9 @@ class Lxc:
 
     def run_state(self, job_id: str) -> RunState:
         """Query the container."""
-        done = self._run_pct(*self._exec("sh", "-c", container_scripts.RUN_STATE, "sh", folder(job_id)))
-        word = done.stdout.decode("utf-8", "replace").strip()
-        return RunState(word) if done.exit_code == 0 and word in set(RunState) else RunState.UNHEARD
+        result = self._run_pct(*self._exec("sh", "-c", container_scripts.RUN_STATE, "sh", folder(job_id)))
+        state = result.stdout.decode("utf-8", "replace").strip()
+        return RunState(state) if result.exit_code == 0 and state in set(RunState) else RunState.UNHEARD
 
     def follow(self, job_id: str, known: tuple[int, int]) -> list[str]:
         """Return the ``pct exec`` that prints the rest of a run's files."""
@@ -271,10 +271,10 @@ class Lxc:
         arguments = [folder(call.job_id), call.interpreter.path, wanted]
         receive = self._exec("env", f"PATH={STANDARD_PATH}", "sh", "-c", container_scripts.RECEIVE, "sh", *arguments)
         script = call.sealed.read_bytes()
-        done = self.run(receive, stdin=script, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
-        if problem := self._failure(done, "the script could not be copied to a private folder in /var/tmp"):
+        result = self.run(receive, stdin=script, timeout=PCT_TIMEOUT, env=self.environ, cwd="/", cap=65536)
+        if problem := self._failure(result, "the script could not be copied to a private folder in /var/tmp"):
             return problem
-        values = parse_fields(done.stdout)
+        values = parse_fields(result.stdout)
         if "lacks" in values:
             return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(values['lacks'])}.")
         if values.get("sha256") != call.sha256:
@@ -293,8 +293,8 @@ class Lxc:
         return Problem(Outcome.UNSUPPORTED, f"Container {self.vmid} lacks the program {plain(more[:64])}.")
 
     def _checksum_problem(self) -> Problem:
-        sentence = f"The script that arrived in container {self.vmid} is not the one that was sent."
-        return Problem(Outcome.CHECKSUM_MISMATCH, sentence)
+        message = f"The script that arrived in container {self.vmid} is not the one that was sent."
+        return Problem(Outcome.CHECKSUM_MISMATCH, message)
 
     def _clean(self) -> list[str]:
         """Return the call that gives a script its environment and nothing of pct's."""
@@ -308,18 +308,18 @@ class Lxc:
     def _inner(self, call: Call) -> list[str]:
         return [*call.interpreter.argv, f"{folder(call.job_id)}/script", *call.arguments]
 
-    def _failure(self, done: ProcessResult, subject: str) -> Problem | None:
-        stderr = done.stderr.decode("utf-8", "replace").strip()
-        if done.timed_out:
+    def _failure(self, result: ProcessResult, subject: str) -> Problem | None:
+        stderr = result.stderr.decode("utf-8", "replace").strip()
+        if result.timed_out:
             reason = f"Container {self.vmid} does not answer; it may be frozen by a backup."
             return Problem(Outcome.TARGET_STOPPED, reason)
-        if done.exit_code == 0:
+        if result.exit_code == 0:
             return None
         if _DISK_FULL in stderr:
             return Problem(Outcome.DISK_FULL, f"Container {self.vmid} has no space left in /var/tmp.")
         return self._pct_problem(stderr) or Problem(
             Outcome.AGENT_ERROR,
-            f"In container {self.vmid} {subject} (exit code {done.exit_code}): {plain(stderr[:300])}",
+            f"In container {self.vmid} {subject} (exit code {result.exit_code}): {plain(stderr[:300])}",
         )
 
     def _pct_problem(self, stderr: str) -> Problem | None:

@@ -44,8 +44,8 @@ def require_free(jobs_dir: Path, order: Job, find: Find | None = None) -> None:
         reboots_host = (RebootJob.kind, None) in ((order.kind, order.vmid), (other.kind, other.vmid))
         if other.job_id != order.job_id and (reboots_host or other.vmid == order.vmid):
             target = "the host" if other.vmid is None else f"guest {other.vmid}"
-            sentence = f"The {_WORK.get(other.kind, 'job')} {other.job_id} of {target} has not ended"
-            raise VerbRefused(f"{sentence}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
+            message = f"The {_WORK.get(other.kind, 'job')} {other.job_id} of {target} has not ended"
+            raise VerbRefused(f"{message}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
 
 
 def recover_lost(jobs_dir: Path, order: Job, recover: Callable[[Path, str], object] = job.recover) -> None:

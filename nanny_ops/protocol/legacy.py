@@ -9,7 +9,7 @@ from nanny_ops.protocol.metrics import Amount, Percent, Text
 
 #: Protocol of an agent: version 1 of the API (the value ``guide``), or that of NannyAgent.
 Dialect = Literal["guide", "nannyagent"]
-GUIDE: Dialect = "guide"
+API_V1: Dialect = "guide"
 NANNYAGENT: Dialect = "nannyagent"
 #: Text that a response to a poll must contain; otherwise these agents give up.
 PENDING = "device not authorized yet"

@@ -14,8 +14,8 @@ PRUNE_OPERATIONS = "prune_operations"
 ORDERS = "orders"
 #: Channels that an agent can subscribe to. Control planes of version 1 of the API have the first two, earlier releases
 #: all but the last.
-GUIDE_CHANNELS = (INVESTIGATIONS, PATCH_OPERATIONS)
-RELEASED_CHANNELS = (*GUIDE_CHANNELS, UPDATE_OPERATIONS, REBOOT_OPERATIONS, PRUNE_OPERATIONS)
+V1_CHANNELS = (INVESTIGATIONS, PATCH_OPERATIONS)
+RELEASED_CHANNELS = (*V1_CHANNELS, UPDATE_OPERATIONS, REBOOT_OPERATIONS, PRUNE_OPERATIONS)
 CHANNELS = (*RELEASED_CHANNELS, ORDERS)
 #: Seconds between two heartbeats, and seconds without data after which a reader closes the stream.
 HEARTBEAT = 15

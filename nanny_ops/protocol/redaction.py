@@ -61,9 +61,9 @@ class Redactor:
         """Start without any text."""
         self._held = b""
 
-    def feed(self, piece: bytes) -> bytes:
+    def feed(self, chunk: bytes) -> bytes:
         """Add a piece and return the text that is complete."""
-        text = self._held + piece
+        text = self._held + chunk
         cut = text.rfind(b"\n") + 1 or max(0, len(text) - MAX_LINE)
         if len(text) - cut > MAX_LINE:
             cut = len(text) - MAX_LINE

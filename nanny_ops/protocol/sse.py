@@ -62,11 +62,11 @@ class Reader:
             self._after_cr = False
         self._keep(chunk[start:])
 
-    def _keep(self, piece: bytes) -> None:
-        if len(self._tail) + len(piece) > self._cap:
+    def _keep(self, chunk: bytes) -> None:
+        if len(self._tail) + len(chunk) > self._cap:
             self._overlong = True
-            piece = piece[: self._cap - len(self._tail)]
-        self._tail += piece
+            chunk = chunk[: self._cap - len(self._tail)]
+        self._tail += chunk
 
     def _line(self, line: bytes) -> Event | None:
         if self._first:

@@ -86,7 +86,7 @@ def test_a_guest_with_docker_and_a_vpn_is_known_by_its_own_address(lab: Lab) -> 
             if lab.cluster.power.read(one).running and (kind == "lxc" or one.agent)
         )  # fmt: skip
         own[guest.vmid] = f"192.0.2.{guest.vmid % 250}"
-        guest.habits.interfaces, guest.habits.address = inside, own[guest.vmid]
+        guest.behaviour.interfaces, guest.behaviour.address = inside, own[guest.vmid]
         if kind == "lxc":
             guest.conf["net0"] = f"name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:09,ip={own[guest.vmid]}/24"
             guest.conf["net1"] = "name=docker1,bridge=vmbr1,hwaddr=BC:24:11:00:00:0A,ip=172.19.0.1/16"
@@ -104,14 +104,14 @@ def test_a_machine_that_has_just_started_is_not_known_yet_and_asked_again(lab: L
     )
     lab.cluster.power.stop(machine)
     lab.cluster.power.start(machine)
-    machine.habits.agent_after = 3600
+    machine.behaviour.agent_after = 3600
     agent = Agent(lab)
     values = agent.cycle()
     told = next(one for one in values["qemu"] if one["vmid"] == machine.vmid)
     lines = {(one["section"], one["object"]): one["reason"] for one in values["facts"]}
     own = lines.get(("guest.agent", f"qemu/{machine.vmid}")) or lines["guest.agent", ""]
     assert ("guest_agent" in told, "guest agent does not respond yet" in own) == (False, True)
-    machine.habits.agent_after = 0
+    machine.behaviour.agent_after = 0
     agent.ahead += 300
     values = agent.cycle()
     assert next(one for one in values["qemu"] if one["vmid"] == machine.vmid)["guest_agent"]["running"]

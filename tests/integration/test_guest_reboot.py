@@ -36,7 +36,7 @@ def web(lab: Lab) -> Iterator[Lab]:
     """A container that runs, and nothing wrong with it or with the cluster."""
     lab.cluster.quorate, lab.cluster.ha = True, {}
     lab.cluster.update(WEB, lock=None)
-    lab.cluster.guests[WEB].habits.shutdown_seconds = 0.0
+    lab.cluster.guests[WEB].behaviour.shutdown_seconds = 0.0
     if not runs(lab):
         lab.start(WEB)
     yield lab
@@ -89,11 +89,11 @@ def test_a_container_that_could_not_start_again_is_left_running(web: Lab, tmp_pa
 
 
 def test_a_database_that_takes_its_time_is_killed_only_by_an_order_that_says_so(web: Lab, tmp_path: Path) -> None:
-    habits, before = web.cluster.guests[WEB].habits, len(kinds(web, 0))
-    habits.shutdown_seconds = SHUTDOWN - 5
+    behaviour, before = web.cluster.guests[WEB].behaviour, len(kinds(web, 0))
+    behaviour.shutdown_seconds = SHUTDOWN - 5
     assert ask(web, tmp_path / "in time").outcome == "ok"
     assert kinds(web, before) == ["vzshutdown", "vzstart"]
-    habits.shutdown_seconds = SHUTDOWN + 600
+    behaviour.shutdown_seconds = SHUTDOWN + 600
     assert "not forced off" in ask(web, tmp_path / "too long").reason
     assert runs(web)
     until(lambda: not runs(web))  # it was asked to, and does it in the end

@@ -135,7 +135,7 @@ def test_a_hook_takes_at_most_two_more(post: Post) -> None:
 def test_a_hook_that_is_not_whole_or_cannot_run_is_not_run(
     post: Post, script: bytes, sha256: str | None, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nanny_ops.machine.supervisor.forged", lambda *_: None)  # else it does not come so far
+    monkeypatch.setattr("nanny_ops.machine.supervisor.check_job", lambda *_: None)  # else it does not come so far
     one = HookScript(stage="pre", script_id="h", script=script, sha256=sha256 or hashlib.sha256(script).hexdigest())
     result = post.go(Plan(hooks=[one]))
     assert (result.outcome, result.exit_code) == ("hook_failed", None)

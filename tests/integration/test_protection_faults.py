@@ -130,7 +130,7 @@ def test_what_requires_it_stops_and_what_prefers_it_says_why_not(
 @pytest.mark.rows("F6", "PVE-18")
 def test_a_task_that_ends_with_an_error_is_told_in_its_words(tmp_path: Path, lab: Lab, api: Client) -> None:
     guest = lab.cluster.guests[MACHINE]
-    guest.habits.saves_state = False
+    guest.behaviour.saves_state = False
     disks = {one.key: f"fast:{MACHINE}/vm-{MACHINE}-disk-{number}.raw" for number, one in enumerate(guest.volumes)}
     lab.cluster.update(MACHINE, **{key: f"{volume},size=4G" for key, volume in disks.items()})
     power.start(api, Guest("pve1", "qemu", MACHINE))

@@ -64,7 +64,7 @@ class Wired(LabPower):
     def start(self, guest: Guest) -> None:
         super().start(guest)
         if guest.vmid == VMID:
-            guest.habits = replace(guest.habits, agent_answers=False)
+            guest.behaviour = replace(guest.behaviour, agent_answers=False)
             self.machine.start()
             threading.Thread(target=self._await_agent, args=(guest,), daemon=True).start()
 
@@ -95,7 +95,7 @@ class Wired(LabPower):
             except (OSError, AgentRefused, ValueError):
                 time.sleep(0.3)
             else:
-                guest.habits = replace(guest.habits, agent_answers=True)
+                guest.behaviour = replace(guest.behaviour, agent_answers=True)
                 return
 
 

@@ -38,7 +38,7 @@ class Metrics:
     async def collect(self) -> list[Reading]:
         """Return one reading. Raises MachineError."""
         values = (await self._machine.do(ReadMetrics())).values
-        ours = {
+        identity = {
             "agent_id": self._agent_id,
             "timestamp": stamp(self._now()),
             "version": nanny_ops.__version__,
@@ -46,7 +46,7 @@ class Metrics:
             "policy": self._due_policy(),
         }
         try:
-            reading = msgspec.convert({**values, **ours}, SystemMetrics)
+            reading = msgspec.convert({**values, **identity}, SystemMetrics)
         except msgspec.ValidationError as error:
             raise MachineError(f"The reading of this host is incomplete: {error}") from error
         return [Reading(path=PATH, body=msgspec.json.encode(reading))]

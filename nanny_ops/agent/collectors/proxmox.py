@@ -39,7 +39,7 @@ class Proxmox:
         self._machine, self._access = context.machine, context.proxmox
         self._client, self._now, self._note = context.client, context.now, context.proxmox_read
         self._logged = InventoryAnswer(reports_cluster=True)
-        self._acknowledged, self._cycle, self._guide = 0, 0, 0
+        self._acknowledged, self._cycle, self._legacy_cycles = 0, 0, 0
         self._problems: set[str] = set()
         self._reading: ProxmoxReading | None = None
         self._at = ""
@@ -64,7 +64,7 @@ class Proxmox:
             access=self._access,
             reports_cluster=self._logged.reports_cluster,
             speaks_for=self._logged.speaks_for,
-            acknowledged=0 if self._guide else self._acknowledged,
+            acknowledged=0 if self._legacy_cycles else self._acknowledged,
             doubts_rights=self._doubtful,
         )
         self._doubtful = False
@@ -74,10 +74,10 @@ class Proxmox:
             self._note(error.message)
             raise
         self._log(self._reading)
-        if self._guide > 1:
-            self._guide -= 1
+        if self._legacy_cycles > 1:
+            self._legacy_cycles -= 1
             return to_legacy_reports(self._reading.values)
-        self._guide = 0
+        self._legacy_cycles = 0
         return [
             Reading(path=INVENTORY, body=msgspec.json.encode(part))
             for part in split_report(self._reading.values, self._at)
@@ -116,13 +116,13 @@ class Proxmox:
             return []
         log.info("event=inventory_unknown action='the reports of single objects are sent instead'")
         whole = self._acknowledged == 0
-        self._guide, self._acknowledged = LEGACY_CYCLES, 0
+        self._legacy_cycles, self._acknowledged = LEGACY_CYCLES, 0
         return to_legacy_reports(reading.values) if whole else []
 
     def _usage(self, values: dict[str, Any], at: str) -> Reading:
         """Return the usage data, which cannot be read again later; the next cycle resends the rest."""
-        kept = {name: values[name] for name in ("node", "usage", "node_usage") if name in values}
-        body = msgspec.json.encode({"at": at, **kept})
+        usage = {name: values[name] for name in ("node", "usage", "node_usage") if name in values}
+        body = msgspec.json.encode({"at": at, **usage})
         return Reading(path=INVENTORY, body=body, subject=f"inventory/{self._cycle % MAX_SPOOLED_CYCLES}")
 
     def _log(self, reading: ProxmoxReading) -> None:

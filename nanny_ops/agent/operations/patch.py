@@ -54,8 +54,8 @@ class Patch(JobOperation[PatchRecord]):
         Mode, target and scripts are checked as each script is fetched.
         """
         dry_run = convert_record(order, PatchRecord).mode == "dry-run"
-        if late := self._policy.refuses_time(self._now(), dry_run=dry_run):
-            raise Refused(Outcome.REFUSED, late)
+        if refusal := self._policy.refuses_time(self._now(), dry_run=dry_run):
+            raise Refused(Outcome.REFUSED, refusal)
 
     async def prepare(self, order: Order) -> ScriptJob:
         """Return the job of an order. Raises Refused, Unreachable."""
@@ -167,8 +167,8 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
     if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
         return None
     if signed and any(probe.kind == "command" for probe in record.probes):
-        sentence = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
-        raise Refused(Outcome.REFUSED, sentence)
+        message = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
+        raise Refused(Outcome.REFUSED, message)
     dry = record.mode == "dry-run"
     keep, hours = record.snapshot_keep, record.snapshot_max_age_hours
     return Plan(
@@ -188,7 +188,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
 
 async def _hook(hook: Hook, record: PatchRecord, scripts: Scripts, target: str) -> HookScript:
     script = await scripts.fetch(hook.script_id, hook.script_url, mode=record.mode, target=target)
-    if any("\0" in word for word in hook.args):
+    if any("\0" in argument for argument in hook.args):
         raise Refused(Outcome.REFUSED, "A hook's arguments contain a NUL character.")
     return HookScript(
         stage=hook.stage,

@@ -90,8 +90,8 @@ class Update:
         if state.installed.get(record.sha256, "") == self._process.running:
             return Finding(outcome=Outcome.NOTHING_TO_DO, reason=f"Version {record.version} is already running.")
         if record.sha256 in state.failed and not record.force:
-            sentence = f"Version {record.version} has failed here before; it is tried again only with --force."
-            raise Refused(Outcome.REFUSED, sentence)
+            message = f"Version {record.version} has failed here before; it is tried again only with --force."
+            raise Refused(Outcome.REFUSED, message)
         return None
 
     async def _stage(self, record: UpdateRecord, state: UpdateState, session: OrderSession) -> UpdateState:

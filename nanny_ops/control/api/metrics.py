@@ -18,7 +18,7 @@ from nanny_ops.control.services import agent as agents
 from nanny_ops.control.services import metrics as service
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import Forbidden, NotFound
-from nanny_ops.protocol.legacy import GUIDE
+from nanny_ops.protocol.legacy import API_V1
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 
 router = Router(tags=["metrics"])
@@ -106,8 +106,8 @@ async def _ingest(control: State, authorization: str | None, raw: bytes, scope: 
         raise Forbidden("This needs an agent's token; the given token belongs to a user.")
     reading = READING.parse(raw)
     await _keep(control, scope, caller, reading, raw)
-    if caller.dialect != GUIDE:
-        await set_dialect(control, caller.id, GUIDE)
+    if caller.dialect != API_V1:
+        await set_dialect(control, caller.id, API_V1)
 
 
 async def _keep(control: State, scope: Scope, caller: HostAgent, reading: SystemMetrics, raw: bytes) -> None:

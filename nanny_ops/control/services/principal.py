@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.legacy import GUIDE, NANNYAGENT, Dialect
+from nanny_ops.protocol.legacy import API_V1, NANNYAGENT, Dialect
 from nanny_ops.protocol.token import Scope
 
 Role = Literal["viewer", "operator", "admin"]
@@ -120,7 +120,7 @@ class HostAgent:
     hostname: str
     #: Id of the static token, if it used one.
     token_id: str = ""
-    dialect: Dialect = GUIDE
+    dialect: Dialect = API_V1
 
     @property
     def teams(self) -> Collection[str]:

@@ -23,7 +23,7 @@ from nanny_ops.control.store.upkeep import Upkeep, host_key
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.feature import QEMU
-from nanny_ops.protocol.legacy import GUIDE
+from nanny_ops.protocol.legacy import API_V1
 from nanny_ops.protocol.patch import PatchRequest
 
 #: The author of scheduled scans.
@@ -91,7 +91,7 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     capable = [
         agent
         for agent in enrolled
-        if agent.status != "revoked" and agent.dialect == GUIDE and not is_silent(agent, now)
+        if agent.status != "revoked" and agent.dialect == API_V1 and not is_silent(agent, now)
     ]
     nodes = {agent_id: place for place, agent_id in selection.reporting(tx, [team_id]).items()}
     running: dict[tuple[str, str], list[GuestSummary]] = {}

@@ -121,7 +121,7 @@ class Api:
                 f"hostname lookup '{name}' failed - failed to get address info for: {name}: "
                 "Temporary failure in name resolution",
             )
-        reason, seconds = node.trouble() if name != answering else ("", 0.0)
+        reason, seconds = node.unreachable_reason() if name != answering else ("", 0.0)
         if not reason and described.protected and "pvedaemon" in node.stopped:
             reason = "Connection refused"
         if reason:

@@ -70,9 +70,9 @@ class Faults:
 
         return bent
 
-    def _take(self, ask: FaultRequest) -> list[Fault]:
+    def _take(self, request: FaultRequest) -> list[Fault]:
         with self._lock:
-            matching = [fault for fault in self._all if fault.left != 0 and fault.when(ask)]
+            matching = [fault for fault in self._all if fault.left != 0 and fault.when(request)]
             for fault in matching:
                 fault.left = None if fault.left is None else fault.left - 1
             return matching
@@ -105,7 +105,7 @@ class Slow:
 
 
 def packed(reply: Reply) -> Reply:
-    """Return the answer gzip-encoded, whether or not the client said that it can read that."""
+    """Return the answer gzip-encoded, whatever the client accepts."""
     headers = (*reply.headers, ("Content-Encoding", "gzip"))
     return replace(reply, body=gzip.compress(reply.body, mtime=0), headers=headers)
 
@@ -128,12 +128,12 @@ def dead(reply: Reply) -> Reply:
 def on(path: str) -> Callable[[FaultRequest], bool]:
     """Return the condition that a path, without the query, matches a pattern from its beginning to its end."""
     pattern = re.compile(path)
-    return lambda ask: pattern.fullmatch(ask.path) is not None
+    return lambda request: pattern.fullmatch(request.path) is not None
 
 
 def at(node: str) -> Callable[[FaultRequest], bool]:
     """Return the condition that a request came to a node's own port."""
-    return lambda ask: ask.answering == node
+    return lambda request: request.answering == node
 
 
 def _ask(node: str, request: Request) -> FaultRequest:

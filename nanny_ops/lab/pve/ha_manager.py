@@ -97,15 +97,17 @@ class Manager:
         """Set the next state from the wanted one."""
         resource = self.api.cluster.ha[sid]
         wanted, timeout = resource.wanted, resource.timeout
-        if resource.asked is not None and state == "started":
-            wanted, timeout = "stopped", resource.asked
+        if resource.requested_timeout is not None and state == "started":
+            wanted, timeout = "stopped", resource.requested_timeout
         if state == "error":
             state = "stopped" if wanted == "disabled" else "error"
         elif wanted == "started":
             state = "started" if state in ("started", "request_start") else "request_start"
         elif state != "stopped":
             state = "request_stop"
-        self.api.cluster.ha[sid] = replace(resource, state=state, wanted=wanted, asked=None, timeout=timeout)
+        self.api.cluster.ha[sid] = replace(
+            resource, state=state, wanted=wanted, requested_timeout=None, timeout=timeout
+        )
 
     def _stop(self, guest: Guest, timeout: int | None, worker: Worker) -> None:
         if timeout == 0:

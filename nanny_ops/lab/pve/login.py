@@ -41,8 +41,8 @@ class Login:
     def _token(self, text: str, now: float) -> str:
         token_id, _, secret = text.partition("=")
         token = self.access.tokens.get(token_id)
-        good = token is not None and hmac.compare_digest(token.secret.encode(), secret.encode())
-        if token is None or not good or 0 < token.expire <= now or not self._may_log_in(token.user, now):
+        valid = token is not None and hmac.compare_digest(token.secret.encode(), secret.encode())
+        if token is None or not valid or 0 < token.expire <= now or not self._may_log_in(token.user, now):
             raise Refusal(401, "Authentication failed!", delay=True)
         return token_id
 

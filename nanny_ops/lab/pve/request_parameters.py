@@ -44,11 +44,11 @@ def _json(text: str, where: str) -> dict[str, Value]:
     try:
         data = json.loads(text)
     except json.JSONDecodeError as error:
-        sentence = _error_message(text, error, where)
-        raise Unreadable(500, sentence, sentence + "\n") from error
+        message = _error_message(text, error, where)
+        raise Unreadable(500, message, message + "\n") from error
     if not isinstance(data, dict):
-        sentence = f"Not a HASH reference at {where}"
-        raise Unreadable(500, sentence, sentence + "\n")
+        message = f"Not a HASH reference at {where}"
+        raise Unreadable(500, message, message + "\n")
     return {str(name): _value(value) for name, value in data.items() if value is not None}
 
 

@@ -62,11 +62,11 @@ class ClusterAccess:
 
     def output(self, *argv: str, accept: tuple[int, ...] = (0,)) -> str:
         """Run a program and return its output."""
-        done = self.run(list(argv), timeout=TIMEOUT, env=self.environ, cwd="/", cap=65536)
-        if done.timed_out or done.exit_code not in accept:
-            error = plain(done.stderr.decode("utf-8", "replace").strip()[:300])
+        result = self.run(list(argv), timeout=TIMEOUT, env=self.environ, cwd="/", cap=65536)
+        if result.timed_out or result.exit_code not in accept:
+            error = plain(result.stderr.decode("utf-8", "replace").strip()[:300])
             raise ProxmoxError(f"'{' '.join(argv)}' failed: {error or 'no message'}")
-        return done.stdout.decode("utf-8", "replace")
+        return result.stdout.decode("utf-8", "replace")
 
     def wait(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Wait until a condition holds; return False if it does not in time."""

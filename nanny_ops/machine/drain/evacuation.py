@@ -113,9 +113,9 @@ class Evacuation:
     def _leave_ha_mode(self) -> None:
         """Leave it and let the manager bring its guests back; those that it does not are migrated afterwards."""
         self._set_ha_mode(enabled=False)
-        node, ours = self._cluster.node, set(self._ledger.guests)
+        node, guests = self._cluster.node, set(self._ledger.guests)
         self._await_ha(
-            lambda status: all(status.resources[vmid]["node"] == node for vmid in ours & {*status.resources})
+            lambda status: all(status.resources[vmid]["node"] == node for vmid in guests & {*status.resources})
         )
         self._ledger.remove(HA_MODE)
 

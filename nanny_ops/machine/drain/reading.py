@@ -40,7 +40,7 @@ def read(cluster: ClusterAccess, also: Collection[int]) -> ClusterReading:
 
 
 def with_config(guest: DrainGuest, config: Row, shared: Collection[str]) -> DrainGuest:
-    """Add disks, bridges and local resources; Proxmox VE 8 has no call that tells them for a container."""
+    """Add disks, bridges and local resources; Proxmox VE 8 has no call that reports them for a container."""
     disks, bridges, local = [], [], []
     for key, value in sorted(config.items()):
         options = {name: text for name, _, text in (part.rpartition("=") for part in str(value).split(","))}

@@ -132,7 +132,7 @@ def _run(backend: str, program: TraceProgram, container: Namespaces | None, moni
     with accounting(), tempfile.TemporaryDirectory(prefix="nanny-trace-", dir=_scratch()) as name:
         folder = Path(name)
         output = folder / "stdout"
-        done = run_to_files(
+        result = run_to_files(
             BACKENDS[backend](program, container, folder),
             timeout=program.duration + STARTUP_SECONDS,
             stdout=output,
@@ -144,8 +144,8 @@ def _run(backend: str, program: TraceProgram, container: Namespaces | None, moni
             grace=2,
         )
         text = output.read_text(errors="replace")
-    if done.exit_code != 0 or done.timed_out or done.write_error:
-        raise TraceFailed(f"{backend} failed: {_failure(done)}.")
+    if result.exit_code != 0 or result.timed_out or result.write_error:
+        raise TraceFailed(f"{backend} failed: {_failure(result)}.")
     try:
         table = read_table(text, program.built_in)
     except ValueError as error:
@@ -166,12 +166,12 @@ def _scratch() -> str | None:
     return "/run" if os.access("/run", os.W_OK) else None
 
 
-def _failure(done: ProcessResult) -> str:
-    if done.timed_out or done.write_error:
-        return done.write_error or "it did not finish in time"
+def _failure(result: ProcessResult) -> str:
+    if result.timed_out or result.write_error:
+        return result.write_error or "it did not finish in time"
     # Since Linux 5.11 eBPF does not need the limit that bpftrace complains about.
-    lines = [line for line in done.stderr.decode(errors="replace").splitlines() if line and "MEMLOCK" not in line]
-    errors = re.findall(r"(?i)\berror: (.+)", "\n".join(lines)) or lines[-1:] or [f"exit status {done.exit_code}"]
+    lines = [line for line in result.stderr.decode(errors="replace").splitlines() if line and "MEMLOCK" not in line]
+    errors = re.findall(r"(?i)\berror: (.+)", "\n".join(lines)) or lines[-1:] or [f"exit status {result.exit_code}"]
     return printable("; ".join(errors[:2]))[:400].rstrip(".")
 
 

@@ -100,9 +100,9 @@ def _records(stdout: bytes) -> Iterator[Record]:
             yield record
 
 
-def _text(record: Record, key: str, longest: int) -> str:
+def _text(record: Record, key: str, max_length: int) -> str:
     value = record.get(key)
-    return plain(value)[:longest] if isinstance(value, str) else ""
+    return plain(value)[:max_length] if isinstance(value, str) else ""
 
 
 def _left(notes: Notes, record: Record) -> None:
@@ -145,13 +145,13 @@ def _ended(notes: Notes, record: Record) -> None:
         notes.ended = how
 
 
-def _appender(attribute: str, key: str, longest: int, most: int = MAX_PATHS) -> Callable[[Notes, Record], None]:
+def _appender(attribute: str, key: str, max_length: int, max_items: int = MAX_PATHS) -> Callable[[Notes, Record], None]:
     """Return a reader that adds a text to a list, without duplicates."""
 
     def add(notes: Notes, record: Record) -> None:
         values: list[str] = getattr(notes, attribute)
-        text = _text(record, key, longest)
-        if text and len(values) < most and text not in values:
+        text = _text(record, key, max_length)
+        if text and len(values) < max_items and text not in values:
             values.append(text)
 
     return add

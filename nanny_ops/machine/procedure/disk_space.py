@@ -55,8 +55,8 @@ def check_space(context: JobContext) -> str:
     inodes = _parse_df(sections.get("inodes", "")) or _parse_df(_run(context, ["df", "-Pi", *places]))
     read_only = () if sections.get("remount", "").strip() else _read_only(free, sections.get("mounts", ""))
     for short in (*_too_small(free), *_too_few(inodes), *read_only):
-        sentence = f"On {context.target_name} {short.place} {short.lacks}; nothing was changed."
-        raise StepFailed(Outcome.DISK_FULL, sentence)
+        message = f"On {context.target_name} {short.place} {short.lacks}; nothing was changed."
+        raise StepFailed(Outcome.DISK_FULL, message)
     rooms = {place: left for place, (_, left) in free.items() if place not in BOOT}
     place, least = min(rooms.items(), key=lambda room: room[1], default=("/", 0))
     return f"{least // 1024} MiB are free on {place}."
@@ -65,13 +65,13 @@ def check_space(context: JobContext) -> str:
 def _run(context: JobContext, argv: Sequence[str]) -> str:
     """Run a program in the target and return its output. Raises StepFailed if it hangs, Skip if it cannot start."""
     try:
-        done = context.target.command(argv, SECONDS)
+        result = context.target.command(argv, SECONDS)
     except ProgramMissing as error:
         raise Skip(f"The free disk space cannot be read: {error.message}") from error
-    if done.timed_out:
-        sentence = f"In {context.target_name} no program responds; a backup may have frozen it."
-        raise StepFailed(Outcome.TARGET_STOPPED, sentence)
-    return done.stdout.decode("utf-8", "replace")
+    if result.timed_out:
+        message = f"In {context.target_name} no program responds; a backup may have frozen it."
+        raise StepFailed(Outcome.TARGET_STOPPED, message)
+    return result.stdout.decode("utf-8", "replace")
 
 
 def _split_sections(text: str) -> dict[str, str]:

@@ -42,8 +42,8 @@ def await_ready(context: JobContext, *, check_cancelled: bool = True) -> None:
     until = context.pace.tick() + READY
     while not _is_ready(context):
         if context.pace.tick() >= until:
-            sentence = f"In {context.target_name} no program could be run within {READY:.0f} s after the start."
-            raise StepFailed(Outcome.TARGET_STOPPED, sentence)
+            message = f"In {context.target_name} no program could be run within {READY:.0f} s after the start."
+            raise StepFailed(Outcome.TARGET_STOPPED, message)
         if check_cancelled:
             context.wait(PAUSE)
         else:
@@ -65,11 +65,11 @@ def restore(context: JobContext) -> str:
             _stop(context, context.pve)
         except ProxmoxError as error:
             if isinstance(error, TaskFailed) and context.pace.tick() - start_time >= _shutdown_time(context):
-                sentence = f"The guest was stopped before and is still running: it did not shut down. {error.message}"
-                raise StepFailed(Outcome.AGENT_ERROR, sentence) from error
+                message = f"The guest was stopped before and is still running: it did not shut down. {error.message}"
+                raise StepFailed(Outcome.AGENT_ERROR, message) from error
             if not left:
-                sentence = f"The guest was stopped before and could not be stopped again: {error.message}"
-                raise StepFailed(Outcome.AGENT_ERROR, sentence) from error
+                message = f"The guest was stopped before and could not be stopped again: {error.message}"
+                raise StepFailed(Outcome.AGENT_ERROR, message) from error
             context.pace.sleep(STOP_PAUSE)
         else:
             break
@@ -123,7 +123,7 @@ def _restore_ha_state(context: JobContext, pve: PveGuest) -> None:
 
 def _is_ready(context: JobContext) -> bool:
     try:
-        done = context.target.command(["sh", "-c", _STARTED], 10)
+        result = context.target.command(["sh", "-c", _STARTED], 10)
     except MachineError:
         return False
-    return done.exit_code == 0 and not done.timed_out
+    return result.exit_code == 0 and not result.timed_out

@@ -50,10 +50,10 @@ def run(context: JobContext, number: int) -> str:
     )
     if well:
         return f"Hook {hook.script_id} succeeded."
-    sentence = f"Hook {hook.script_id}: {verdict.reason}"
+    message = f"Hook {hook.script_id}: {verdict.reason}"
     if hook.on_failure == "must-succeed":
-        raise StepFailed(Outcome.CANCELLED if verdict.outcome is Outcome.CANCELLED else Outcome.HOOK_FAILED, sentence)
-    return f"{sentence} The order continues without it."
+        raise StepFailed(Outcome.CANCELLED if verdict.outcome is Outcome.CANCELLED else Outcome.HOOK_FAILED, message)
+    return f"{message} The order continues without it."
 
 
 def stop_interrupted(context: JobContext) -> None:

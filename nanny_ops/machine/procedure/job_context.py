@@ -116,5 +116,5 @@ def _to_step_failed(error: MachineError | OSError) -> StepFailed:
     if isinstance(error, MachineError):
         return to_step_failed(error)
     full = error.errno in (errno.ENOSPC, errno.EDQUOT)
-    sentence = f"A file of the job cannot be read or written: {error.strerror}."
-    return StepFailed(Outcome.DISK_FULL if full else Outcome.AGENT_ERROR, sentence)
+    message = f"A file of the job cannot be read or written: {error.strerror}."
+    return StepFailed(Outcome.DISK_FULL if full else Outcome.AGENT_ERROR, message)

@@ -90,8 +90,8 @@ def _connect(scheme: str, host: str, port: int | None, seconds: float) -> http.c
 
 def _read(answer: http.client.HTTPResponse, until: float) -> bytes:
     body = b""
-    while len(body) < CAP and time.monotonic() < until and (piece := answer.read(65536)):
-        body += piece
+    while len(body) < CAP and time.monotonic() < until and (chunk := answer.read(65536)):
+        body += chunk
     return body
 
 

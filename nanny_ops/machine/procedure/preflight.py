@@ -75,10 +75,10 @@ def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> None:
     except ProxmoxForbidden:
         return
     if not quorate:
-        sentence = (
+        message = (
             "The cluster has no quorum, so guests cannot be started, configured or rolled back; nothing was changed."
         )
-        raise StepFailed(Outcome.BLOCKED, sentence)
+        raise StepFailed(Outcome.BLOCKED, message)
 
 
 def why_no_snapshot(pve: PveGuest) -> str:

@@ -139,12 +139,12 @@ def _check_inside(context: JobContext, checks: dict[int, NetworkCheck]) -> dict[
     try:
         pid = int(context.pve.status().get("pid") or 0) if context.pve else 0
         if not pid:
-            sentence = "The container's network cannot be entered: Proxmox VE does not report its process ID."
-            return dict.fromkeys(checks, probe_checks.unknown(sentence))
-        sentences = _run_in_network(pid, list(checks.values()))
+            message = "The container's network cannot be entered: Proxmox VE does not report its process ID."
+            return dict.fromkeys(checks, probe_checks.unknown(message))
+        problems = _run_in_network(pid, list(checks.values()))
     except (MachineError, StepFailed) as error:
         return dict.fromkeys(checks, probe_checks.unknown(str(error)))
-    return dict(zip(checks, map(probe_checks.from_error, sentences), strict=True))
+    return dict(zip(checks, map(probe_checks.from_error, problems), strict=True))
 
 
 def _run_in_network(pid: int, checks: list[NetworkCheck]) -> list[str]:
@@ -152,5 +152,5 @@ def _run_in_network(pid: int, checks: list[NetworkCheck]) -> list[str]:
     words = ["nsenter", f"--net=/proc/{pid}/ns/net", "--", sys.executable, "-P", "-m", network_probe.__name__]
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(Path(nanny_ops.__file__).parents[1])}
     seconds = sum(check.seconds for check in checks) + MARGIN
-    done = run(words, stdin=network_probe.encode(checks), timeout=seconds, env=environment, cwd=os.sep, cap=1 << 20)
-    return network_probe.decode(done.stdout, len(checks)) or ["The check returned no result."] * len(checks)
+    result = run(words, stdin=network_probe.encode(checks), timeout=seconds, env=environment, cwd=os.sep, cap=1 << 20)
+    return network_probe.decode(result.stdout, len(checks)) or ["The check returned no result."] * len(checks)

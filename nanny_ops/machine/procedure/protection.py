@@ -50,10 +50,10 @@ def get_protection(context: JobContext) -> Protection | None:
     A requested snapshot is named even if it is unknown whether it exists, as after a killed supervisor.
     """
     facts = context.journal.facts
-    kept, requested, removed = facts.get("protection"), facts.get("snapshot"), facts.get("removed", [])
-    if kept is None and requested is None:
+    protection, requested, removed = facts.get("protection"), facts.get("snapshot"), facts.get("removed", [])
+    if protection is None and requested is None:
         return None
-    values: dict[str, Any] = {"why_not": INTERRUPTED} if kept is None else kept
+    values: dict[str, Any] = {"why_not": INTERRUPTED} if protection is None else protection
     if requested and values.get("kind", "none") == "none":
         return Protection(**{**values, "name": requested, "ours": True, "kept": requested not in removed})
     return Protection(**values)
@@ -65,12 +65,12 @@ def release(context: JobContext, *, needless: bool) -> str:
         raise Skip("There are no snapshots to remove.")
     pve, guest = context.pve, context.pve.find()
     existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
-    ours, removed = context.records.of(context.job.vmid), 0
-    _note_strays(context, existing, {record.name for record in ours})
-    for record in ours:
+    recorded, removed = context.records.of(context.job.vmid), 0
+    _note_strays(context, existing, {record.name for record in recorded})
+    for record in recorded:
         if record.name not in existing:
             context.records.remove(record)
-    remaining = [record for record in ours if record.name in existing]
+    remaining = [record for record in recorded if record.name in existing]
     for record in _stale(context, remaining, needless):
         snapshot.delete(pve.api, guest, record.name, pace=context.pace)
         context.records.remove(record)
@@ -155,8 +155,8 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
     )
     newest = _find_new_backup(pve, context.plan.backup_storage, created)
     if newest is None:
-        sentence = f"vzdump succeeded, but storage {context.plan.backup_storage} lists no new backup."
-        return _continue_unprotected(context, sentence, upid=created.upid)
+        message = f"vzdump succeeded, but storage {context.plan.backup_storage} lists no new backup."
+        return _continue_unprotected(context, message, upid=created.upid)
     _note_backup(context, newest, ours=True, upid=created.upid)
     remark = (
         " The guest was suspended meanwhile, because its storage does not support snapshots." if created.frozen else ""
@@ -174,17 +174,19 @@ def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
             backups += pve.api.get(path, content="backup", vmid=pve.vmid) or []
         except ProxmoxError as error:  # a restore could not read the backups of an offline storage either
             context.notes.append(f"Storage {storage.get('storage')} could not be searched for backups: {error.message}")
-    least = context.now().timestamp() - context.plan.backup_max_age_hours * 3600
-    good = [backup for backup in backups if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= least]
-    return max(good, key=lambda backup: int(backup["ctime"]), default=None)
+    cutoff = context.now().timestamp() - context.plan.backup_max_age_hours * 3600
+    valid = [
+        backup for backup in backups if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= cutoff
+    ]
+    return max(valid, key=lambda backup: int(backup["ctime"]), default=None)
 
 
 def _find_new_backup(pve: PveGuest, storage: str, created: backup.Backup) -> dict[str, Any] | None:
     """Return the backup that the task stored, None if the storage lists none since its start."""
     listed = pve.api.get(f"nodes/{pve.node}/storage/{storage}/content", content="backup", vmid=pve.vmid) or []
     since = Upid.parse(created.upid).started
-    good = [backup for backup in listed if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= since]
-    return max(good, key=lambda backup: int(backup["ctime"]), default=None)
+    valid = [backup for backup in listed if _is_valid_backup(backup, pve.vmid) and int(backup.get("ctime", 0)) >= since]
+    return max(valid, key=lambda backup: int(backup["ctime"]), default=None)
 
 
 def _is_valid_backup(entry: dict[str, Any], vmid: int) -> bool:
@@ -216,15 +218,15 @@ def _note_backup(context: JobContext, entry: dict[str, Any], **more: str | bool)
 
 
 def _note_removed(context: JobContext, record: Record) -> None:
-    kept = context.journal.facts.get("protection") or {}
+    protection = context.journal.facts.get("protection") or {}
     removed = [*context.journal.facts.get("removed", []), record.name][-MAX_PATHS:]
     context.journal.note(removed=removed)
-    if kept.get("name") == record.name:
-        context.journal.note(protection={**kept, "kept": False})
+    if protection.get("name") == record.name:
+        context.journal.note(protection={**protection, "kept": False})
 
 
-def _note_strays(context: JobContext, existing: dict[str, snapshot.Snapshot], ours: set[str]) -> None:
-    strays = [name for name, item in existing.items() if item.own and name not in ours]
+def _note_strays(context: JobContext, existing: dict[str, snapshot.Snapshot], recorded: set[str]) -> None:
+    strays = [name for name, item in existing.items() if item.own and name not in recorded]
     if strays:
         context.journal.note(strays=strays[:MAX_PATHS])
 

@@ -18,8 +18,8 @@ STARTS = 4
 
 def possible(context: JobContext) -> bool:
     """Return whether the plan allows a rollback and the job has a snapshot."""
-    kept = context.journal.facts.get("protection") or {}
-    return context.plan.rollback == "auto" and kept.get("kind") == "snapshot" and context.pve is not None
+    protection = context.journal.facts.get("protection") or {}
+    return context.plan.rollback == "auto" and protection.get("kind") == "snapshot" and context.pve is not None
 
 
 def roll_back(context: JobContext) -> str:
@@ -53,8 +53,8 @@ def _restore_snapshot(context: JobContext, pve: PveGuest, name: str) -> None:
             if not left or isinstance(error, SnapshotInTheWay):
                 if pve.left_in() == "running":
                     pending_start.remove(pending_start.folder_of(context.directory.parent), pve.vmid)
-                sentence = f"The rollback to {name} failed: {error.message}"
-                raise StepFailed(Outcome.ROLLBACK_FAILED, sentence) from error
+                message = f"The rollback to {name} failed: {error.message}"
+                raise StepFailed(Outcome.ROLLBACK_FAILED, message) from error
             context.pace.sleep(PAUSE)
         else:
             return
@@ -69,8 +69,8 @@ def _start(context: JobContext, pve: PveGuest, name: str, *, ran: bool) -> None:
         except ProxmoxError as error:
             if not left:
                 later = " It will be started as soon as possible." if ran else ""
-                sentence = f"Rolled back to {name}, but the guest could not be started: {error.message}{later}"
-                raise StepFailed(Outcome.ROLLBACK_FAILED, sentence) from error
+                message = f"Rolled back to {name}, but the guest could not be started: {error.message}{later}"
+                raise StepFailed(Outcome.ROLLBACK_FAILED, message) from error
             context.pace.sleep(PAUSE)
         else:
             break

@@ -84,7 +84,7 @@ def _batches(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
     """Divide queries into calls of limited size."""
     some, words, answers = list[Query](), 0, 0
     for query in queries:
-        length = sum(len(word.encode()) + 1 for word in query.argv)
+        length = sum(len(argument.encode()) + 1 for argument in query.argv)
         if some and (words + length > MAX_ARGUMENTS or answers + query.max_output > MAX_RESULTS):
             yield some
             some, words, answers = [], 0, 0
@@ -101,11 +101,11 @@ def _run_batch(target: Target, queries: Sequence[Query], mark: str) -> list[Quer
         words += [str(query.seconds), str(query.max_output), stream, str(len(query.argv)), *query.argv]
     seconds = sum(query.seconds + MARGIN for query in queries)
     try:
-        done = target.command(["sh", "-c", SCRIPT, "sh", *words], seconds)
+        result = target.command(["sh", "-c", SCRIPT, "sh", *words], seconds)
     except MachineError as error:
         return [QueryResult(code=None, output=error.message) for _ in queries]
-    reason = done.stderr.decode("utf-8", "replace").strip()[:200]
-    return [_parse_result(done.stdout, mark, number, query, reason) for number, query in enumerate(queries)]
+    reason = result.stderr.decode("utf-8", "replace").strip()[:200]
+    return [_parse_result(result.stdout, mark, number, query, reason) for number, query in enumerate(queries)]
 
 
 def _parse_result(stdout: bytes, mark: str, number: int, query: Query, reason: str) -> QueryResult:

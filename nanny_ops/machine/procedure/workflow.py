@@ -59,9 +59,9 @@ class Workflow:
     def resume(self) -> Verdict:
         """Continue the job of a killed supervisor, without repeating what it started."""
         hook.stop_interrupted(self.context)
-        kept = self.context.journal.facts.get("verdict")
-        if kept is not None:
-            verdict = self._load_verdict(kept)
+        stored = self.context.journal.facts.get("verdict")
+        if stored is not None:
+            verdict = self._load_verdict(stored)
         elif not self.context.journal.facts.get("script_begun"):
             outcome = Outcome.CANCELLED if self.context.cancelled else Outcome.AGENT_ERROR
             verdict = Verdict(outcome, CUT_SHORT)
@@ -138,10 +138,10 @@ class Workflow:
         if "exit_code" not in values:
             return Verdict(Outcome(values["outcome"]), values["reason"])
         tails = [_tail(self.context.directory / name) for name in ("stdout", "stderr")]
-        done = ProcessResult(
+        result = ProcessResult(
             argv=(), stdout=tails[0], stderr=tails[1], **{name: values[name] for name in _RESULT_FIELDS}
         )
-        return Verdict(Outcome(values["outcome"]), values["reason"], done)
+        return Verdict(Outcome(values["outcome"]), values["reason"], result)
 
     def _after(self, verdict: Verdict) -> Verdict:
         """Run the steps after the script, whatever its outcome, and return the final verdict."""

@@ -107,38 +107,38 @@ def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = P
     ``cat``, ``rm`` and ``sha256sum`` in the guest. Raises GuestFileDamaged and as :func:`run`.
     """
     _absolute(path)
-    pieces = [data[start : start + WRITTEN] for start in range(0, len(data), WRITTEN)] or [b""]
-    _write(api, guest, path, pieces[0])
-    for piece in pieces[1:]:
-        _write(api, guest, f"{path}.part", piece)
-        done = run(api, guest, ["sh", "-c", _APPEND, "sh", f"{path}.part", path], seconds=COMMAND_TIMEOUT, pace=pace)
-        if done.exit_code != 0:
-            stderr = done.stderr.decode("utf-8", "replace").strip()[:300]
+    chunks = [data[start : start + WRITTEN] for start in range(0, len(data), WRITTEN)] or [b""]
+    _write(api, guest, path, chunks[0])
+    for chunk in chunks[1:]:
+        _write(api, guest, f"{path}.part", chunk)
+        result = run(api, guest, ["sh", "-c", _APPEND, "sh", f"{path}.part", path], seconds=COMMAND_TIMEOUT, pace=pace)
+        if result.exit_code != 0:
+            stderr = result.stderr.decode("utf-8", "replace").strip()[:300]
             raise GuestFileDamaged(f"{path} in {guest} could not be written completely: {stderr}", path=path)
-    done = run(api, guest, ["sha256sum", path], seconds=COMMAND_TIMEOUT, pace=pace)
-    if done.stdout.split()[:1] != [hashlib.sha256(data).hexdigest().encode()]:
+    result = run(api, guest, ["sha256sum", path], seconds=COMMAND_TIMEOUT, pace=pace)
+    if result.stdout.split()[:1] != [hashlib.sha256(data).hexdigest().encode()]:
         raise GuestFileDamaged(f"{path} in {guest} differs from the data that was written.", path=path)
 
 
-def read_file(api: Api, guest: Guest, path: str, *, most: int = MAX_FILE) -> bytes:
+def read_file(api: Api, guest: Guest, path: str, *, max_bytes: int = MAX_FILE) -> bytes:
     """Return a file's content, read in pieces where Proxmox VE can do that.
 
-    Raises GuestFileDamaged for one of more than ``most`` bytes, GuestAgentError for one that cannot be read, and what
+    Raises GuestFileDamaged for one larger than ``max_bytes``, GuestAgentError for one that cannot be read, and what
     the client raises.
     """
     _absolute(path)
     content = bytearray()
     while True:
         try:
-            piece = _read_piece(api, guest, path, len(content))
+            chunk = _read_piece(api, guest, path, len(content))
         except ProxmoxError as error:
             if error.details.get("status") != 400 or content:
                 raise _unreadable(error, guest, path) from error
-            return _read_whole(api, guest, path, most)
-        content += piece
-        if len(content) > most:
-            raise GuestFileDamaged(f"{path} in {guest} has more than {most} bytes.", path=path)
-        if len(piece) < READ:
+            return _read_whole(api, guest, path, max_bytes)
+        content += chunk
+        if len(content) > max_bytes:
+            raise GuestFileDamaged(f"{path} in {guest} has more than {max_bytes} bytes.", path=path)
+        if len(chunk) < READ:
             return bytes(content)
 
 
@@ -182,8 +182,8 @@ def _bytes(text: str) -> bytes:
         return text.encode("utf-8", "replace")
 
 
-def _write(api: Api, guest: Guest, path: str, piece: bytes) -> None:
-    content = base64.b64encode(piece).decode()
+def _write(api: Api, guest: Guest, path: str, chunk: bytes) -> None:
+    content = base64.b64encode(chunk).decode()
     api.post(f"{guest.path}/agent/file-write", file=path, content=content, encode=0)
 
 
@@ -195,15 +195,15 @@ def _read_piece(api: Api, guest: Guest, path: str, offset: int) -> bytes:
         raise GuestFileDamaged(f"{path} in {guest} was transferred incompletely.", path=path) from error
 
 
-def _read_whole(api: Api, guest: Guest, path: str, most: int) -> bytes:
+def _read_whole(api: Api, guest: Guest, path: str, max_bytes: int) -> bytes:
     """Read a file with one call, for Proxmox VE 8."""
     try:
         answer = api.get(f"{guest.path}/agent/file-read", file=path)
     except ProxmoxError as error:
         raise _unreadable(error, guest, path) from error
     content = _bytes(str(answer.get("content", "")))
-    if answer.get("truncated") or len(content) > most:
-        raise GuestFileDamaged(f"{path} in {guest} has more than {min(most, MAX_FILE)} bytes.", path=path)
+    if answer.get("truncated") or len(content) > max_bytes:
+        raise GuestFileDamaged(f"{path} in {guest} has more than {min(max_bytes, MAX_FILE)} bytes.", path=path)
     return content
 
 

@@ -140,9 +140,9 @@ def services(entries: Sequence[Entry]) -> Body:
     return {"services": sorted(rows, key=lambda item: item["name"])[:256]}
 
 
-def clock(entry: Entry, ours: float) -> Body:
+def clock(entry: Entry, local_time: float) -> Body:
     """Return a node's time zone and by how many seconds its clock is ahead of ours; 0 up to :data:`CLOCK`."""
-    offset = to_int(entry.get("time")) - ours
+    offset = to_int(entry.get("time")) - local_time
     return {"timezone": str(entry.get("timezone") or ""), "clock_offset": round(offset) if abs(offset) > CLOCK else 0.0}
 
 

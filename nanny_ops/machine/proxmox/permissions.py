@@ -37,9 +37,9 @@ class Permissions:
         """Return the privilege if it is missing on ``path`` or anything below, such as a guest below ``/vms``."""
         if not self._known:
             return ""
-        narrow = (rights for place, rights in self._paths.items() if place.startswith(path.rstrip("/") + "/"))
+        narrow = (permissions for place, permissions in self._paths.items() if place.startswith(path.rstrip("/") + "/"))
         wide = self._inherits(path, privilege)
-        return "" if wide and all(privilege in rights for rights in narrow) else privilege
+        return "" if wide and all(privilege in permissions for permissions in narrow) else privilege
 
     def _holds(self, path: str, privilege: str) -> bool:
         if path in self._paths:

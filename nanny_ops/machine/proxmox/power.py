@@ -208,8 +208,8 @@ def _confirm_state(api: Api, guest: Guest, wanted: str, end: TaskEnd, seconds: f
         return
     now = current(api, guest)
     if now.get("status") != wanted:
-        sentence = f"The task {end.upid.kind} succeeded, but the {guest} is {now.get('status')}."
-        raise TaskFailed(sentence, log=end.log)
+        message = f"The task {end.upid.kind} succeeded, but the {guest} is {now.get('status')}."
+        raise TaskFailed(message, log=end.log)
 
 
 def _await(api: Api, guest: Guest, wanted: str, seconds: float, pace: Pace) -> dict[str, Any]:

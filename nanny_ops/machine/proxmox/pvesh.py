@@ -62,19 +62,19 @@ class Pvesh:
         return upids[-1] if upids else None  # other tasks may be listed before it
 
     def _call(self, verb: str, path: str, parameters: Mapping[str, Any]) -> ProcessResult:
-        options = [word for name, value in parameters.items() for word in (f"--{name}", str(value))]
+        options = [argument for name, value in parameters.items() for argument in (f"--{name}", str(value))]
         argv = ["pvesh", verb, f"/{path}", *options, "--output-format", "json"]
         timeout = (SHUTDOWN if path.endswith("/shutdown") else TIMEOUT) + float(parameters.get("timeout", 0))
         try:
-            done = self.run(argv, timeout=timeout, env=self.environ, cwd="/", cap=CAP)
+            result = self.run(argv, timeout=timeout, env=self.environ, cwd="/", cap=CAP)
         except (MachineError, OSError) as error:
             raise ProxmoxUnreachable(f"pvesh cannot be started: {error}") from error
-        if done.timed_out:
+        if result.timed_out:
             raise TaskUnfinished(f"pvesh {verb} /{path} did not end within {timeout:.0f} s.")
-        if done.exit_code != 0:
-            text = done.stderr.decode("utf-8", "replace").strip()
-            message = plain(text[:300]) or f"exit code {done.exit_code}"
+        if result.exit_code != 0:
+            text = result.stderr.decode("utf-8", "replace").strip()
+            message = plain(text[:300]) or f"exit code {result.exit_code}"
             raise to_error(text, f"/{path}", reason=text[:1000]) or ProxmoxError(
                 f"/{path}: {message}", reason=text[:1000]
             )
-        return done
+        return result

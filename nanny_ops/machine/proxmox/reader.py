@@ -113,7 +113,7 @@ class Reader:
 
     def read(self, order: ReadProxmox) -> ProxmoxReading:
         """Run a cycle and return its report; if the node's name is unknown, it only has the reasons."""
-        until, ledger = self._tick() + order.seconds, DataQuality()
+        until, quality = self._tick() + order.seconds, DataQuality()
         self._cycle += 1
         self._delta.begin(order.acknowledged)
         if order.doubts_rights:
@@ -121,21 +121,21 @@ class Reader:
             self._sections.retry_forbidden()
             self._configs.retry_forbidden()
         try:
-            values = self._values(order, ledger, until)
+            values = self._values(order, quality, until)
         finally:
             self._api.close()
-        values["facts"] = ledger.facts()
+        values["facts"] = quality.facts()
         return ProxmoxReading(
-            serial=self._delta.serial, node_name=self._node or UNNAMED, values=values, problems=ledger.problems()
+            serial=self._delta.serial, node_name=self._node or UNNAMED, values=values, problems=quality.problems()
         )
 
-    def _values(self, order: ReadProxmox, ledger: DataQuality, until: float) -> dict[str, Any]:
-        status, listed = self._overview(ledger, until)
+    def _values(self, order: ReadProxmox, quality: DataQuality, until: float) -> dict[str, Any]:
+        status, listed = self._overview(quality, until)
         if status is None and listed is None:
             return {"node": self._node or UNNAMED}
         rows = None if listed is None else listed.rows
         place = make_scope(self._node, status, rows, order.reports_cluster, order.speaks_for)
-        report = Report(place, rows, ledger, self._delta, self._now(), listed or Rows())
+        report = Report(place, rows, quality, self._delta, self._now(), listed or Rows())
         touched = self._nodes(report, until)
         guests = report.guest_rows()
         self._configurations(guests, place, until, touched)
@@ -144,7 +144,7 @@ class Reader:
         self._forget(rows)
         return report.values
 
-    def _overview(self, ledger: DataQuality, until: float) -> tuple[Sequence[Entry] | None, Rows | None]:
+    def _overview(self, quality: DataQuality, until: float) -> tuple[Sequence[Entry] | None, Rows | None]:
         calls: dict[str, Callable[[], Any]] = {
             "status": lambda: Rows.of(self._api.get("cluster/status") or []).rows,
             "resources": lambda: Rows.of(self._api.get("cluster/resources") or []),
@@ -155,10 +155,10 @@ class Reader:
             calls["version"] = partial(self._api.get, "version")
         # In parallel, since Proxmox VE delays each rejection of a token by three seconds.
         answers = gather(calls, until, workers=len(calls), tick=self._tick)
-        self._learn(answers, ledger)
+        self._learn(answers, quality)
         status, rows = answers["status"], answers["resources"]
         if not isinstance(rows, ProxmoxError):
-            self._recheck_privileges(rows.rows, "rights" in answers, ledger, until)
+            self._recheck_privileges(rows.rows, "rights" in answers, quality, until)
         if not isinstance(status, ProxmoxError):
             local = facts.local_node(status)
             self._node = str(local["name"]) if local else self._node
@@ -168,7 +168,7 @@ class Reader:
             status = status if isinstance(status, ProxmoxError) else ProxmoxError(_NO_NODE_NAME)
             rows = rows if isinstance(rows, ProxmoxError) else ProxmoxError(_NO_NODE_NAME)
         for section, answer in (("cluster", status), ("resources", rows)):
-            ledger.note(
+            quality.note(
                 section, "", of_error(answer) if isinstance(answer, ProxmoxError) else Quality("ok", self._now())
             )
         return None if isinstance(status, ProxmoxError) else status, None if isinstance(rows, ProxmoxError) else rows
@@ -181,25 +181,25 @@ class Reader:
         nodes = gather({"nodes": partial(self._api.get, "nodes")}, until, tick=self._tick)["nodes"]
         return facts.node_by_certificate([] if isinstance(nodes, ProxmoxError) else nodes or [], self._api.peer)
 
-    def _recheck_privileges(self, rows: Sequence[Entry], certain: bool, ledger: DataQuality, until: float) -> None:
+    def _recheck_privileges(self, rows: Sequence[Entry], certain: bool, quality: DataQuality, until: float) -> None:
         """Read the privileges again if an object has left the list, since a revoked privilege looks the same."""
         listed = frozenset(str(row.get("id")) for row in rows)
         if self._listed - listed and not certain:
             # Unknown until the response: no object may count as removed because of privileges read an hour ago.
             self._permissions, self._permissions_at = Permissions(None), float("-inf")
             calls = {"rights": partial(self._api.get, "access/permissions")}
-            self._learn(gather(calls, until, tick=self._tick), ledger)
+            self._learn(gather(calls, until, tick=self._tick), quality)
         self._listed = listed
 
-    def _learn(self, answers: Mapping[str, Any], ledger: DataQuality) -> None:
-        rights, version = answers.get("rights"), answers.get("version")
-        if not isinstance(rights, Mapping | ProxmoxError | None):
-            rights = ProxmoxError(describe_unexpected("the token's privileges"))
-        if isinstance(rights, ProxmoxError):
-            ledger.note("rights", "", of_error(rights))
-        elif rights is not None:
+    def _learn(self, answers: Mapping[str, Any], quality: DataQuality) -> None:
+        permissions, version = answers.get("rights"), answers.get("version")
+        if not isinstance(permissions, Mapping | ProxmoxError | None):
+            permissions = ProxmoxError(describe_unexpected("the token's privileges"))
+        if isinstance(permissions, ProxmoxError):
+            quality.note("rights", "", of_error(permissions))
+        elif permissions is not None:
             self._permissions, self._permissions_at, self._permissions_wall = (
-                Permissions(rights),
+                Permissions(permissions),
                 self._tick(),
                 self._now(),
             )
@@ -208,9 +208,9 @@ class Reader:
                 "The API token has no permissions; give its user a role (PVEAuditor on / is enough for most), "
                 "and with separated privileges the token too."
             )
-            ledger.note("rights", "", Quality("forbidden", self._now(), privilege="VM.Audit", reason=reason))
+            quality.note("rights", "", Quality("forbidden", self._now(), privilege="VM.Audit", reason=reason))
         elif self._permissions.known:
-            ledger.note("rights", "", Quality("ok", self._permissions_wall))
+            quality.note("rights", "", Quality("ok", self._permissions_wall))
         if isinstance(version, Mapping):
             self._release = str(version.get("version") or "")
 
@@ -227,7 +227,7 @@ class Reader:
             if kind == "status":
                 report.node_status(node, answer)
             elif isinstance(answer, ProxmoxError):
-                report.ledger.note("tasks", node, of_error(answer))
+                report.quality.note("tasks", node, of_error(answer))
             else:
                 failed, about = self._tasks.store(node, with_fields(answer, "upid", "node"))
                 report.tasks(node, failed, self._permissions.missing(f"/nodes/{node}", "Sys.Audit"))

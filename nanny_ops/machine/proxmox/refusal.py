@@ -76,7 +76,7 @@ def to_error(text: str, subject: str, **details: object) -> ProxmoxError | None:
 
     ``subject`` begins the new message; ``details`` are stored in the exception, with the name of a lock, if any.
     """
-    for pattern, error, sentence in _COMPILED:
+    for pattern, error, message in _COMPILED:
         if match := pattern.search(text):
-            return error(f"{subject}: {sentence.format(**match.groupdict())}", **details, **match.groupdict())
+            return error(f"{subject}: {message.format(**match.groupdict())}", **details, **match.groupdict())
     return None

@@ -98,7 +98,7 @@ class Report:
         self,
         scope: Scope,
         rows: Sequence[Entry] | None,
-        ledger: DataQuality,
+        quality: DataQuality,
         delta: Delta,
         wall: float,
         listed: Rows = PLAIN,
@@ -107,7 +107,7 @@ class Report:
 
         ``listed`` holds their invalid fields.
         """
-        self.scope, self.ledger = scope, ledger
+        self.scope, self.quality = scope, quality
         self._rows, self._delta, self._wall = rows, delta, wall
         self._complete_list = listed.complete
         self._invalid = {name: set(invalid) for name, invalid in listed.odd.items()}
@@ -134,48 +134,48 @@ class Report:
     def node_status(self, name: str, answer: Any) -> None:
         """Add a node's status, or the error of its request."""
         if isinstance(answer, ProxmoxError):
-            self.ledger.note("node.status", name, of_error(answer))
+            self.quality.note("node.status", name, of_error(answer))
             return
         try:
             status = {**node.status(answer), "pve_version": str(answer.get("pveversion") or "")}
             self._usage[name] = node.usage(name, answer)
         except PARSE_ERRORS as error:
-            self.ledger.note("node.status", name, Quality("failed", reason=describe_unexpected(f"node {name}", error)))
+            self.quality.note("node.status", name, Quality("failed", reason=describe_unexpected(f"node {name}", error)))
             return
-        self.ledger.note("node.status", name, Quality("ok", self._wall))
+        self.quality.note("node.status", name, Quality("ok", self._wall))
         self._status[name] = status
 
     def tasks(self, name: str, failed: list[dict[str, Any]], missing: str) -> None:
         """Add a node's failed tasks; without a privilege only the token's own are listed."""
         reason = f"Without {missing} on /nodes/{name} only the token's own tasks are listed." if missing else ""
         state = "forbidden" if missing else "ok"
-        self.ledger.note("tasks", name, Quality(state, self._wall, privilege=missing, reason=reason))
+        self.quality.note("tasks", name, Quality(state, self._wall, privilege=missing, reason=reason))
         sound = [reported for task in failed if (reported := conform(TaskReport, task)[0])]
         self.values["tasks"] += sound[: 500 - len(self.values["tasks"])]
 
-    def lists(self, rights: Permissions) -> None:
+    def lists(self, permissions: Permissions) -> None:
         """Add the list of guests if it is complete."""
-        missing = rights.missing_below("/vms", "VM.Audit")
+        missing = permissions.missing_below("/vms", "VM.Audit")
         self._visible("guests", missing, "Guests may be missing from the list")
         if self._rows is not None and not self._complete_list:
-            self.ledger.note("guests", "", Quality("failed", self._wall, reason=_NO_GUEST_LOCATION))
-        elif not missing and rights.known and self._rows is not None:
+            self.quality.note("guests", "", Quality("failed", self._wall, reason=_NO_GUEST_LOCATION))
+        elif not missing and permissions.known and self._rows is not None:
             self._complete = facts.vmids(usage.of_type(self._rows, "lxc", "qemu"))
             own = [row for row in usage.of_type(self._rows, "lxc", "qemu") if row.get("node") == self.scope.node]
             self.values["guests"] = facts.vmids(own)
-        unseen = rights.missing_below("/storage", "Datastore.Audit")
+        unseen = permissions.missing_below("/storage", "Datastore.Audit")
         self._visible("storages", unseen, "Storages may be missing from the list")
 
-    def usage(self, keeper: SectionCache) -> None:
+    def usage(self, cache: SectionCache) -> None:
         """Add the usage of guests, nodes and storages."""
         reported, answers = self.scope.reported, self.scope.is_online
         for row in self.guest_rows():
             used = usage.guest(row, answers(str(row["node"])))
             subject = _subject(row)
             if not answers(subject.node):
-                self.ledger.note(sections.HOURS.name, subject.name, self._unknown(subject.node))
+                self.quality.note(sections.HOURS.name, subject.name, self._unknown(subject.node))
             elif sections.HOURS.fits(subject):
-                used |= keeper.get_fields(self.ledger, sections.HOURS, subject)
+                used |= cache.get_fields(self.quality, sections.HOURS, subject)
             self._add("usage", GuestUsage, used, subject.name)
         rows = {str(row["node"]): row for row in usage.of_type(self._rows or [], "node")}
         for name in sorted(reported):
@@ -187,54 +187,54 @@ class Report:
                 used = usage.storage(row, answers(str(row["node"])))
                 self._add("storages", StorageReport, used, f"storage/{row['node']}/{row['storage']}")
 
-    def nodes(self, keeper: SectionCache, release: str) -> None:
+    def nodes(self, cache: SectionCache, release: str) -> None:
         """Add the nodes that have changed."""
-        votes = keeper.get_fields(self.ledger, sections.VOTES, _CLUSTER) if self._reports_cluster else {}
+        votes = cache.get_fields(self.quality, sections.VOTES, _CLUSTER) if self._reports_cluster else {}
         alone = self.scope.cluster is None
         for name in sorted(self.scope.reported):
             own = name == self.scope.node
             if not self.scope.is_online(name):
-                self.ledger.note("node.status", name, self._unknown(name))
-                self.ledger.note("tasks", name, self._unknown(name))
+                self.quality.note("node.status", name, self._unknown(name))
+                self.quality.note("tasks", name, self._unknown(name))
             entry = self.scope.nodes.get(name, {"name": name, "online": self.scope.is_online(name), "local": own})
             status = self._status.get(name, {})
             version = status.pop("pve_version", "") or (f"pve-manager/{release}" if own and release else "")
             body = {**facts.node_body(entry, version, self._complete if alone else None), **status}
             if name in votes:
                 body["votes"] = votes[name]
-            body |= self._cached(keeper, sections.NODE, Subject(name))
+            body |= self._cached(cache, sections.NODE, Subject(name))
             fitted = self._fit(NodeReport, body, f"node/{name}")
             if fitted is not None and self._delta.changed(f"node/{name}", fitted):
                 self.values["nodes"].append(fitted)
 
-    def cluster(self, keeper: SectionCache) -> None:
+    def cluster(self, cache: SectionCache) -> None:
         """Add cluster-wide data if this agent reports it."""
         if not self.scope.wide:
             return
         for section in sections.CLUSTER:
-            reported, invalid = conform(InventoryReport, keeper.get_fields(self.ledger, section, _CLUSTER))
+            reported, invalid = conform(InventoryReport, cache.get_fields(self.quality, section, _CLUSTER))
             self.values |= reported or {}
             if invalid:
-                self.ledger.note(section.name, "", Quality("failed", reason=describe_unexpected(section.name)))
+                self.quality.note(section.name, "", Quality("failed", reason=describe_unexpected(section.name)))
         if self.scope.cluster is not None:
-            identity = self._identity(keeper, str(self.scope.cluster["name"]))
+            identity = self._identity(cache, str(self.scope.cluster["name"]))
             if identity:
                 self.values["members"] = sorted(self.scope.nodes)
                 self.values["cluster"] = facts.cluster_body(self.scope.cluster, identity, self._complete)
 
-    def guest(self, row: Entry, configs: Configs, keeper: SectionCache) -> None:
+    def guest(self, row: Entry, configs: Configs, cache: SectionCache) -> None:
         """Add a guest if it has changed; one that left its node during the cycle follows in the next one."""
         kind, vmid = str(row["type"]), int(row["vmid"])
         online = self.scope.is_online(str(row["node"]))
         conf, snapshots, line = configs.of(kind, vmid)
         if line is UNREAD and online:
-            self.ledger.note("guest.config", f"{kind}/{vmid}", line)
+            self.quality.note("guest.config", f"{kind}/{vmid}", line)
             return
         known = line if online or line.source == "pmxcfs" else line.not_queried(self._offline_reason(str(row["node"])))
-        self.ledger.note("guest.config", f"{kind}/{vmid}", known)
+        self.quality.note("guest.config", f"{kind}/{vmid}", known)
         body = facts.lxc_body(row, conf) if kind == "lxc" else facts.qemu_body(row, conf)
         body["status"] = usage.guest_status(row, online)
-        body |= self._slow_data(row, snapshots, keeper)
+        body |= self._slow_data(row, snapshots, cache)
         fitted = self._fit(LxcReport if kind == "lxc" else QemuReport, body, f"{kind}/{vmid}")
         if fitted is not None and self._delta.changed(f"{kind}/{vmid}", fitted):
             self.values[kind].append(fitted)
@@ -244,9 +244,9 @@ class Report:
         for name, invalid in self._invalid.items():
             kind, _, rest = name.partition("/")
             section, resource = _MARKED.get(kind, ""), name if kind in {"lxc", "qemu"} else rest
-            if section and self.ledger.state(section, resource) == "ok":
+            if section and self.quality.state(section, resource) == "ok":
                 reason = f"{describe_unexpected(name)} Unknown of it: {', '.join(sorted(invalid))}."
-                self.ledger.note(section, resource, Quality("failed", self._wall, reason=reason[:1000]))
+                self.quality.note(section, resource, Quality("failed", self._wall, reason=reason[:1000]))
 
     def _add(self, part: str, record: type, body: dict[str, Any], name: str) -> None:
         fitted = self._fit(record, body, name)
@@ -260,19 +260,19 @@ class Report:
             self._invalid.setdefault(name, set()).update(invalid)
         return fitted
 
-    def _slow_data(self, row: Entry, snapshots: list[Any] | None, keeper: SectionCache) -> dict[str, Any]:
+    def _slow_data(self, row: Entry, snapshots: list[Any] | None, cache: SectionCache) -> dict[str, Any]:
         """Return the data of a guest that is read at longer intervals."""
         vmid, name = int(row["vmid"]), str(row["node"])
         subject = _subject(row)
         wanted = [section for section in sections.GUEST if section.fits(subject)]
         if snapshots is not None:
             wanted.remove(sections.SNAPSHOTS)
-            self.ledger.note("guest.snapshots", subject.name, Quality("ok", self._wall, "pmxcfs"))
-        reported = self._cached(keeper, wanted, subject)
+            self.quality.note("guest.snapshots", subject.name, Quality("ok", self._wall, "pmxcfs"))
+        reported = self._cached(cache, wanted, subject)
         if snapshots is not None:
             reported["snapshots"] = snapshots
-        shared = {section.name: self._shared(keeper, section, Subject(name)) for section in (*sections.SHARED,)}
-        uncovered = self._shared(keeper, sections.UNCOVERED, _CLUSTER)
+        shared = {section.name: self._shared(cache, section, Subject(name)) for section in (*sections.SHARED,)}
+        uncovered = self._shared(cache, sections.UNCOVERED, _CLUSTER)
         replication, newest = shared["guest.replication"], shared["guest.backup"]
         if replication is not None:
             reported["replication"] = replication.get(str(vmid), [])
@@ -283,18 +283,18 @@ class Report:
         }
         return reported
 
-    def _cached(self, keeper: SectionCache, wanted: Sequence[sections.Section], subject: Subject) -> dict[str, Any]:
+    def _cached(self, cache: SectionCache, wanted: Sequence[sections.Section], subject: Subject) -> dict[str, Any]:
         fields: dict[str, Any] = {}
         for section in wanted:
-            fields |= keeper.get_fields(self.ledger, section, subject, silent=self._offline_reason(subject.node))
+            fields |= cache.get_fields(self.quality, section, subject, silent=self._offline_reason(subject.node))
         return fields
 
-    def _shared(self, keeper: SectionCache, section: sections.Section, subject: Subject) -> dict[str, Any] | None:
+    def _shared(self, cache: SectionCache, section: sections.Section, subject: Subject) -> dict[str, Any] | None:
         """Return data that is read once for all guests of a node, None if unknown."""
         key = section.name, subject.name
         if key not in self._read_once:
-            reported = keeper.get_fields(self.ledger, section, subject, silent=self._offline_reason(subject.node))
-            self._read_once[key] = reported if keeper.has(section, subject) else None
+            reported = cache.get_fields(self.quality, section, subject, silent=self._offline_reason(subject.node))
+            self._read_once[key] = reported if cache.has(section, subject) else None
         return self._read_once[key]
 
     def _offline_reason(self, node: str) -> str:
@@ -308,24 +308,24 @@ class Report:
     def _reports_cluster(self) -> bool:
         return self.scope.wide and self.scope.cluster is not None
 
-    def _visible(self, section: str, missing: str, sentence: str) -> None:
+    def _visible(self, section: str, missing: str, message: str) -> None:
         if self._rows is None:
             return
-        reason = f"{sentence}: the API token lacks {missing} on parts of it (role PVEAuditor on / has it)."
+        reason = f"{message}: the API token lacks {missing} on parts of it (role PVEAuditor on / has it)."
         line = (
             Quality("forbidden", self._wall, privilege=missing, reason=reason) if missing else Quality("ok", self._wall)
         )
-        self.ledger.note(section, "", line)
+        self.quality.note(section, "", line)
 
-    def _identity(self, keeper: SectionCache, name: str) -> str:
+    def _identity(self, cache: SectionCache, name: str) -> str:
         """Return the cluster's ID; empty as long as its certificates could not be read."""
         section, subject = sections.CERTIFICATES, Subject(self.scope.node)
-        certificates = keeper.get_fields(self.ledger, section, subject).get("certificates")
-        if certificates is None and keeper.line(section, subject).state == "failed":
+        certificates = cache.get_fields(self.quality, section, subject).get("certificates")
+        if certificates is None and cache.line(section, subject).state == "failed":
             return ""
         identity = facts.cluster_id(certificates or [])
         if not identity:
-            self.ledger.note("cluster.identity", "", Quality("failed", reason=_NO_CLUSTER_ID))
+            self.quality.note("cluster.identity", "", Quality("failed", reason=_NO_CLUSTER_ID))
         return identity or name
 
 

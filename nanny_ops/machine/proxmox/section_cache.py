@@ -52,14 +52,14 @@ class SectionCache:
         self,
         due: Iterable[Turn],
         get: Callable[[str], Get],
-        rights: Permissions,
+        permissions: Permissions,
         release: str,
         now: float,
     ) -> dict[Turn, Callable[[], Any]]:
         """Return the calls for due sections; if the token lacks a privilege, that is recorded instead."""
         calls: dict[Turn, Callable[[], Any]] = {}
         for section, subject in due:
-            missing, place = section.missing_privilege(subject, rights, release)
+            missing, place = section.missing_privilege(subject, permissions, release)
             if missing:
                 reason = f"The API token lacks {missing} on {place}."
                 self._set(
@@ -80,24 +80,24 @@ class SectionCache:
                 self._set(section, subject, CacheEntry(msgspec.json.encode(answer), Quality("ok", wall), tick))
 
     def get_fields(
-        self, ledger: DataQuality, section: Section, subject: Subject, *, silent: str = ""
+        self, quality: DataQuality, section: Section, subject: Subject, *, silent: str = ""
     ) -> dict[str, Any]:
         """Return the known fields and record their quality; ``silent`` is the reason if no request is possible now."""
         line = self.line(section, subject)
-        ledger.note(section.name, subject.name, line.not_queried(silent) if silent else line)
-        kept = self._entries.get((section.name, subject.name))
-        fields: dict[str, Any] = msgspec.json.decode(kept.value) if kept is not None and kept.value else {}
+        quality.note(section.name, subject.name, line.not_queried(silent) if silent else line)
+        entry = self._entries.get((section.name, subject.name))
+        fields: dict[str, Any] = msgspec.json.decode(entry.value) if entry is not None and entry.value else {}
         return fields
 
     def line(self, section: Section, subject: Subject) -> Quality:
         """Return the quality of a section."""
-        kept = self._entries.get((section.name, subject.name))
-        return UNREAD if kept is None else kept.line
+        entry = self._entries.get((section.name, subject.name))
+        return UNREAD if entry is None else entry.line
 
     def has(self, section: Section, subject: Subject) -> bool:
         """Return whether there is any data."""
-        kept = self._entries.get((section.name, subject.name))
-        return kept is not None and bool(kept.value)
+        entry = self._entries.get((section.name, subject.name))
+        return entry is not None and bool(entry.value)
 
     def forget(self, section: Section, subject: str) -> None:
         """Read a section again in the next cycle; the old data is used until then."""
@@ -107,24 +107,24 @@ class SectionCache:
 
     def retry_forbidden(self) -> None:
         """Read all sections again in the next cycle for which a privilege was missing."""
-        for key, kept in self._entries.items():
-            if kept.line.state == "forbidden":
-                self._entries[key] = replace(kept, tried=float("-inf"))
+        for key, entry in self._entries.items():
+            if entry.line.state == "forbidden":
+                self._entries[key] = replace(entry, tried=float("-inf"))
 
     def keep_only(self, names: set[str]) -> None:
         """Remove subjects that do not exist any more."""
-        self._entries = {key: kept for key, kept in self._entries.items() if key[1] in names}
+        self._entries = {key: entry for key, entry in self._entries.items() if key[1] in names}
 
     def _overdue(self, section: Section, subject: Subject, now: float) -> float:
         """Return for how many seconds a section has been due, negative if it is not due yet."""
-        kept = self._entries.get((section.name, subject.name))
-        if kept is None:
+        entry = self._entries.get((section.name, subject.name))
+        if entry is None:
             return float("inf")
-        state = kept.line.state
+        state = entry.line.state
         pause = {"absent": ABSENT_INTERVAL, "forbidden": HOUR, "ok": section.every}.get(
             state, min(RETRY_INTERVAL, section.every)
         )
-        return now - kept.tried - pause
+        return now - entry.tried - pause
 
     def _fail(self, section: Section, subject: Subject, error: ProxmoxError, tick: float, wall: float) -> None:
         if error.details.get("status") == _NOT_IMPLEMENTED or ABSENT.search(str(error.details.get("reason", ""))):
@@ -135,8 +135,8 @@ class SectionCache:
         line = of_error(error, at if value else 0.0)
         self._set(section, subject, CacheEntry(b"" if line.state == "forbidden" else value, line, tick))
 
-    def _set(self, section: Section, subject: Subject, kept: CacheEntry) -> None:
-        self._entries[section.name, subject.name] = kept
+    def _set(self, section: Section, subject: Subject, entry: CacheEntry) -> None:
+        self._entries[section.name, subject.name] = entry
 
 
 def _read(section: Section, get: Get, subject: Subject) -> dict[str, Any] | None:

@@ -68,13 +68,13 @@ class Section:
     #: Whether the section applies to a subject; others have no line.
     fits: Callable[[Subject], bool] = lambda _: True
 
-    def missing_privilege(self, subject: Subject, rights: Permissions, release: str) -> tuple[str, str]:
+    def missing_privilege(self, subject: Subject, permissions: Permissions, release: str) -> tuple[str, str]:
         """Return the missing privilege and its path, both empty if none is missing."""
         place = self.on.format(node=subject.node, vmid=subject.vmid)
         needed = privilege_names(release, self.privileges)
-        if needed and (missing := rights.missing(place, *needed)):
+        if needed and (missing := permissions.missing(place, *needed)):
             return missing, place
-        lacking = (item for item in self.everywhere if rights.missing_below(*item))
+        lacking = (item for item in self.everywhere if permissions.missing_below(*item))
         path, privilege = next(lacking, ("", ""))
         return privilege, path
 

@@ -149,8 +149,10 @@ def name_for(purpose: str) -> str:
     """Return a name with our prefix. Raises ValidationFailed if it is invalid in Proxmox VE."""
     name = f"{PREFIX}{purpose}"
     if not purpose or _NAME.fullmatch(name) is None:
-        most = MAX_NAME - len(PREFIX)
-        raise ValidationFailed(f"A snapshot's purpose has 1 to {most} letters, digits, '_' and '-'.", field="purpose")
+        max_length = MAX_NAME - len(PREFIX)
+        raise ValidationFailed(
+            f"A snapshot's purpose has 1 to {max_length} letters, digits, '_' and '-'.", field="purpose"
+        )
     return name
 
 

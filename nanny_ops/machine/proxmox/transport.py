@@ -180,15 +180,15 @@ class Transport:
             return Response(response.status, response.reason or "", self._read(response))
 
     def _read(self, response: urllib3.BaseHTTPResponse) -> bytes:
-        until, pieces, size = self._tick() + BODY_TIMEOUT_FACTOR * self._timeout, [], 0
-        while piece := response.read(CHUNK_SIZE):
-            pieces.append(piece)
-            size += len(piece)
+        until, chunks, size = self._tick() + BODY_TIMEOUT_FACTOR * self._timeout, [], 0
+        while chunk := response.read(CHUNK_SIZE):
+            chunks.append(chunk)
+            size += len(chunk)
             if size > CAP:
                 raise ProxmoxUnreachable(f"{self.place} sent more than {CAP >> 20} MiB in one response.")
             if self._tick() > until:
                 raise ProxmoxUnreachable(f"{self.place} did not complete its response in time.")
-        return b"".join(pieces)
+        return b"".join(chunks)
 
     def _to_error(self, error: HTTPError) -> ProxmoxUnreachable:
         """Convert an error to a message that says what to do."""

@@ -51,7 +51,7 @@ def test_a_yard_ends_when_it_is_not_needed(
 def test_a_control_plane_that_ends_is_the_end(tmp_path: Path) -> None:
     note = tmp_path / "yard.json"
     note.touch()
-    child = SimpleNamespace(running=False, said=lambda: "no space left")
+    child = SimpleNamespace(running=False, output=lambda: "no space left")
     with pytest.raises(MachineError, match="no space left"):
         testbed_keeper._linger(SimpleNamespace(plane=SimpleNamespace(child=child)), note, None, 1e12)  # type: ignore[arg-type]
 

@@ -11,7 +11,7 @@ from nanny_ops.protocol.clock import parse_stamp
 @pytest.mark.rows("F1")
 def test_a_silence_is_noticed_once_and_ends_with_a_word(tmp_path: Path) -> None:
     now, told, out = [0.0], list[float](), tmp_path / "stdout"
-    silence = StallDetector([out, tmp_path / "stderr"], limit=60, cap=1000, noticed=told.append, tick=lambda: now[0])
+    silence = StallDetector([out, tmp_path / "stderr"], limit=60, cap=1000, on_stall=told.append, tick=lambda: now[0])
     silence.over = lambda: told.append(0)
     for _ in range(30):
         silence.poll()

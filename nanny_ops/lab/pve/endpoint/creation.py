@@ -38,7 +38,7 @@ def create(api: Api, call: Call) -> Any:
     for name in [name for name in given if setting.is_network(name)]:
         given[name] = setting.with_mac("lxc", str(given[name]), setting.fresh_mac(api.rng))
     base: Conf = {"arch": "amd64", "ostype": "debian", "memory": 512, "swap": 512, "hostname": f"CT{call.vmid}"}
-    guest = Guest(call.vmid, "lxc", call.node, base | given | {"rootfs": disk}, born=api.clock())
+    guest = Guest(call.vmid, "lxc", call.node, base | given | {"rootfs": disk}, created_at=api.clock())
     return power.begin(api, call, "create", partial(_create, api, call, guest, pool))
 
 
@@ -139,7 +139,9 @@ def _copy_of(api: Api, call: Call, guest: Guest, old: Conf) -> Guest:
     kept[name] = call.text("hostname" if guest.kind == "lxc" else "name", f"Copy-of-{WORD[guest.kind]}-{guest.name}")
     if call.text("description"):
         kept["description"] = snapshot.lines(call.text("description"))
-    return Guest(newid, guest.kind, call.text("target", call.node), kept, habits=guest.habits, born=api.clock())
+    return Guest(
+        newid, guest.kind, call.text("target", call.node), kept, behaviour=guest.behaviour, created_at=api.clock()
+    )
 
 
 def _clone(api: Api, guest: Guest, pool: Pool | None, worker: Worker) -> None:

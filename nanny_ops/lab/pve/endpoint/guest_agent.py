@@ -79,10 +79,10 @@ def file_read(api: Api, call: Call) -> Any:
         raise _unopened(path, "r", error) from error
     # Only 9.x knows pieces and base64; to 8.x the schema refuses these parameters.
     start = call.number("offset")
-    piece = content[start : start + call.number("count", MAX_READ)]
-    reported = piece.decode("latin-1") if call.flag("decode", default=True) else base64.b64encode(piece).decode()
-    return {"content": reported, "bytes-read": len(piece)} | (
-        {"truncated": 1} if len(content) > start + len(piece) else {}
+    chunk = content[start : start + call.number("count", MAX_READ)]
+    reported = chunk.decode("latin-1") if call.flag("decode", default=True) else base64.b64encode(chunk).decode()
+    return {"content": reported, "bytes-read": len(chunk)} | (
+        {"truncated": 1} if len(content) > start + len(chunk) else {}
     )
 
 
@@ -114,7 +114,7 @@ def _info(_api: Api, _guest: Guest) -> Any:
 
 
 def _osinfo(_api: Api, guest: Guest) -> Any:
-    return _OSINFO | guest.habits.system
+    return _OSINFO | guest.behaviour.system
 
 
 def _host_name(_api: Api, guest: Guest) -> Any:
@@ -138,9 +138,9 @@ def _vcpus(_api: Api, guest: Guest) -> Any:
 
 
 def _filesystems(_api: Api, guest: Guest) -> Any:
-    if guest.habits.filesystem is None:
+    if guest.behaviour.filesystem is None:
         return []
-    used, total = guest.habits.filesystem
+    used, total = guest.behaviour.filesystem
     return [{"name": "sda1", "mountpoint": "/", "type": "ext4", "used-bytes": used, "total-bytes": total, "disk": []}]
 
 
@@ -148,9 +148,9 @@ def _interfaces(_api: Api, guest: Guest) -> Any:
     rows = [_interface("lo", "00:00:00:00:00:00", [("127.0.0.1", 8), ("::1", 128)])]
     for number, key in enumerate(sorted(key for key in guest.conf if re.fullmatch(r"net\d+", key))):
         mac = str(guest.conf[key]).partition("=")[2].partition(",")[0].lower()  # virtio=BC:24:...,bridge=vmbr0
-        own = [(guest.habits.address, 24)] if guest.habits.address and number == 0 else []
+        own = [(guest.behaviour.address, 24)] if guest.behaviour.address and number == 0 else []
         rows.append(_interface(f"eth{number}", mac, [*own, (link_local(mac), 64)]))
-    for name, texts in guest.habits.interfaces.items():
+    for name, texts in guest.behaviour.interfaces.items():
         pairs = (text.partition("/") for text in texts)
         rows.append(_interface(name, generate_mac(name), [(address, int(length)) for address, _, length in pairs]))
     return rows

@@ -63,7 +63,7 @@ def _request_start(api: Api, resource: HaResource, _worker: Worker) -> None:
 
 
 def _request_stop(api: Api, resource: HaResource, timeout: int, _worker: Worker) -> None:
-    api.cluster.ha[resource.sid] = replace(api.cluster.ha[resource.sid], asked=timeout)
+    api.cluster.ha[resource.sid] = replace(api.cluster.ha[resource.sid], requested_timeout=timeout)
 
 
 def _start(api: Api, call: Call, worker: Worker) -> None:
@@ -149,7 +149,7 @@ def end(api: Api, guest: Guest, worker: Worker, timeout: float, *, force: bool) 
 
     Without it a container is waited for as long again, and five seconds more.
     """
-    needs = guest.habits.shutdown_seconds
+    needs = guest.behaviour.shutdown_seconds
     patience = timeout if force or guest.kind == "qemu" else 2 * timeout + 5
     worker.spend(min(max(1.0, needs), patience))
     if needs <= patience and api.cluster.power.shutdown(guest, timeout):

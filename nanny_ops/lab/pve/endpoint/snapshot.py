@@ -60,7 +60,7 @@ def _create(api: Api, call: Call, worker: Worker) -> None:
         snapshot.check_new(guest, name, api.cluster.storages)
         _lock(api, guest, "snapshot", worker)
     try:
-        if guest.kind == "qemu" and reading.running and not guest.habits.saves_state:
+        if guest.kind == "qemu" and reading.running and not guest.behaviour.saves_state:
             _cannot_save(guest, worker)
         worker.spend(1)
         api.cluster.power.keep(guest, name)

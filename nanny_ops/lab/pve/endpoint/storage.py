@@ -78,7 +78,7 @@ def _disks(api: Api, call: Call, storage: Storage) -> Iterator[Row]:
                     "used": volume.size // 4,
                     "parent": None,
                     "vmid": guest.vmid,
-                    "ctime": int(guest.born),
+                    "ctime": int(guest.created_at),
                 }
 
 

@@ -64,7 +64,7 @@ def validate(form: str, value: str, *, privileges: Iterable[str]) -> str:
 def _word(form: str, word: str, privileges: Iterable[str]) -> str:
     if form == "pve-priv":
         return "" if word in privileges else f"invalid privilege '{word}'"
-    pattern, sentence = FORMS.get(form, ("", ""))
+    pattern, message = FORMS.get(form, ("", ""))
     if not pattern or re.fullmatch(pattern, word):
         return ""
-    return sentence.format(word)
+    return message.format(word)

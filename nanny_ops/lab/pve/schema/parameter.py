@@ -92,8 +92,8 @@ def _property_string(form: Json, value: str, privileges: Collection[str]) -> dic
     errors = {name: UNKNOWN_PROPERTY for name in parts if specification(form, name) is None}
     for name, text in parts.items():
         specified = specification(form, name)
-        if specified is not None and (sentence := _validate(specified, text, privileges)):
-            errors[name] = sentence
+        if specified is not None and (message := _validate(specified, text, privileges)):
+            errors[name] = message
     missing = [name for name, known in form.items() if not known.get("optional") and "alias" not in known]
     return errors | {name: MISSING for name in missing if name not in parts}
 

@@ -64,7 +64,7 @@ def interfaces(guest: Guest) -> list[Row]:
         mac = options.get("hwaddr", "00:00:00:00:00:00").lower()
         fixed = [options[name] for name in ("ip", "ip6") if "/" in options.get(name, "")]
         rows.append(_interface(options.get("name", "eth0"), mac, [*fixed, f"{link_local(mac)}/64"]))
-    return rows + [_interface(name, generate_mac(name), texts) for name, texts in guest.habits.interfaces.items()]
+    return rows + [_interface(name, generate_mac(name), texts) for name, texts in guest.behaviour.interfaces.items()]
 
 
 def generate_mac(name: str) -> str:
@@ -104,8 +104,8 @@ def _disk(guest: Guest, reading: Reading, node: Node) -> tuple[int, int]:
         return 0, guest.disk
     first = next(iter(guest.volumes), None)
     shares = first is not None and first.form == "subvol" and not first.size
-    if guest.habits.filesystem is not None:
-        used, total = guest.habits.filesystem
+    if guest.behaviour.filesystem is not None:
+        used, total = guest.behaviour.filesystem
     elif shares:
         used, total = node.disk_used, node.disk
     else:

@@ -34,7 +34,7 @@ def of_guest(guest: Guest, reading: Reading, node: Node, times: list[int], now: 
     """Return a guest's usage at each instant: none before it existed, little before it was started."""
     row = guest_resource(guest, reading, "8.4", node)
     since = now - reading.uptime if reading.running else math.inf
-    return [_at(row, time, guest.born, since) for time in times]
+    return [_at(row, time, guest.created_at, since) for time in times]
 
 
 def of_node(node: Node, release: str, times: list[int]) -> list[Row]:

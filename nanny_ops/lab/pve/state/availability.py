@@ -14,7 +14,7 @@ class HaResource:
     max_restart: int = 1
     max_relocate: int = 1
     #: Seconds that a stop was asked for with, which the manager has not seen yet; and those of the stop under way.
-    asked: int | None = None
+    requested_timeout: int | None = None
     timeout: int | None = None
     #: Where it is to move, and the node in maintenance mode that it returns to.
     target: str = ""

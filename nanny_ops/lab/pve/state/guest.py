@@ -20,7 +20,7 @@ _TAGS = re.compile(r"[;,\s]+")
 
 
 @dataclass
-class Habits:
+class Behaviour:
     """Behaviour of a simulated guest beyond its configuration."""
 
     #: It shuts down when asked to.
@@ -55,7 +55,7 @@ class Guest:
     snapshots: dict[str, Conf] = field(default_factory=dict)
     #: Setting -> its value from the next start on; None: it will be gone.
     pending: Conf = field(default_factory=dict)
-    habits: Habits = field(default_factory=Habits)
+    behaviour: Behaviour = field(default_factory=Behaviour)
     #: True for a container that LXC runs on this host.
     real: bool = False
     #: A virtual machine is paused: it runs, but its processors are stopped.
@@ -63,7 +63,7 @@ class Guest:
     #: Until when (seconds since the epoch) the lock is held that migrations and snapshots need.
     busy_until: float = 0.0
     #: Since when (seconds since the epoch) it exists.
-    born: float = 0.0
+    created_at: float = 0.0
 
     @property
     def name(self) -> str:
@@ -230,9 +230,9 @@ class Figures:
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
         """Stop it if it reacts to a shutdown, whatever the ``timeout``."""
-        if guest.habits.heeds_shutdown:
+        if guest.behaviour.heeds_shutdown:
             self.stop(guest)
-        return guest.habits.heeds_shutdown and timeout >= 0
+        return guest.behaviour.heeds_shutdown and timeout >= 0
 
     def destroy(self, guest: Guest) -> None:
         """Forget it."""

@@ -69,7 +69,7 @@ class Node:
     #: Packets to it are dropped, so requests time out.
     dropped: bool = False
 
-    def trouble(self) -> tuple[str, float]:
+    def unreachable_reason(self) -> tuple[str, float]:
         """Return why another node cannot ask this one, and after how many seconds it knows; nothing when it can."""
         if self.dropped:
             return "Connection timed out", 30.0

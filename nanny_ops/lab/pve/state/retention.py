@@ -42,11 +42,11 @@ def outdated(keep: Keep, backups: Sequence[Volume]) -> list[Volume]:
     return [backup for backup in ours if keep and not marks.get(backup.volid)]
 
 
-def _mark(ours: Sequence[Volume], marks: dict[str, bool], count: int, period: Callable[[int], object]) -> None:
+def _mark(backups: Sequence[Volume], marks: dict[str, bool], count: int, period: Callable[[int], object]) -> None:
     """Mark the newest backup of each of the last ``count`` periods to be kept, the others of these to be removed."""
-    covered = {period(backup.created) for backup in ours if marks.get(backup.volid)}
+    covered = {period(backup.created) for backup in backups if marks.get(backup.volid)}
     periods: set[object] = set()
-    for backup in ours:
+    for backup in backups:
         at = period(backup.created)
         if backup.volid in marks or at in covered:
             continue

@@ -28,8 +28,8 @@ class OnThisHost(InMemory):
 @SCENES.of("*agent_*", "*__agent__*")
 def a_machine_with_programs(rig: Rig, asked: Asked) -> None:
     machine = rig.guest(203) if rig.release == "8.4" else rig.guest(400)
-    machine.habits.system = SYSTEM
-    machine.habits.address = "10.88.0.203"
+    machine.behaviour.system = SYSTEM
+    machine.behaviour.address = "10.88.0.203"
     rig.api.programs = Programs(OnThisHost())
 
 

@@ -57,8 +57,8 @@ def of_9_the_machine_is_stopped(rig: Rig, asked: Asked) -> None:
 
 @SCENES.of("post_qemu_*")
 def the_machine_has_no_firmware_to_speak_of(rig: Rig, asked: Asked) -> None:
-    rig.guest(203).habits.heeds_shutdown = False
-    rig.guest(203).habits.saves_state = False
+    rig.guest(203).behaviour.heeds_shutdown = False
+    rig.guest(203).behaviour.saves_state = False
 
 
 @SCENES.of("post_lxc_migrate--back", "http500_ct_after_migration_old_node")
@@ -101,4 +101,4 @@ def a_rollback_has_started_it_again(rig: Rig, asked: Asked) -> None:
 
 @SCENES.of("get_nodes__pve3__lxc__306__rrddata--*")
 def it_was_only_just_made(rig: Rig, asked: Asked) -> None:
-    rig.guest(106).born = NOW + 1
+    rig.guest(106).created_at = NOW + 1

@@ -221,7 +221,7 @@ def test_a_job_that_is_prepared_and_never_begins_is_left_for_later(bench: Bench)
     bench.machine.answers[StartJob] = lambda verb: (
         bench.machine.jobs.update({"op-1": [JobPhase.READY, 0, None, ""]}) or bench.machine.state("op-1")
     )
-    with pytest.raises(MachineError, match="did not begin"):
+    with pytest.raises(MachineError, match="did not start"):
         bench.run()
 
 

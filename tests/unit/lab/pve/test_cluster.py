@@ -70,7 +70,7 @@ def test_a_node_that_has_just_crashed_is_still_told_to_be_online() -> None:
     made = cluster()
     made.crash("pve2")
     assert (made.nodes["pve2"].online, made.quorate, made.reported_quorate) == (True, False, True)
-    assert made.nodes["pve2"].trouble()[0] == "No route to host"
+    assert made.nodes["pve2"].unreachable_reason()[0] == "No route to host"
     made.set_online("pve2", online=False)
     made.expect_one()
     assert (made.quorate, made.reported_quorate) == (True, False)

@@ -72,7 +72,7 @@ def test_the_ways_it_can_be_absent(how: str) -> None:
     elif how == "unconfigured":
         asked.api.cluster.update(203, agent="0")
     else:
-        machine.habits.agent_answers = False
+        machine.behaviour.agent_answers = False
     text = {
         "off": "VM 203 is not running",
         "unconfigured": "No QEMU guest agent configured",
@@ -132,7 +132,7 @@ def test_ping_is_posted() -> None:
 
 def test_interfaces_come_from_the_configuration_and_the_machines_address() -> None:
     asked = asking()
-    asked.api.cluster.guests[203].habits.address = "192.0.2.203"
+    asked.api.cluster.guests[203].behaviour.address = "192.0.2.203"
     rows = {row["name"]: row for row in asked.get(f"{AGENT}/network-get-interfaces")["result"]}
     assert rows["eth0"]["hardware-address"] == "bc:24:11:00:00:01"
     found = [(row["ip-address"], row["prefix"]) for row in rows["eth0"]["ip-addresses"]]

@@ -48,7 +48,7 @@ def test_a_guest_that_is_wanted_comes_back_by_itself() -> None:
 @pytest.mark.parametrize(("vmid", "state", "status"), [(101, "error", "running"), (203, "stopped", "stopped")])
 def test_a_container_that_does_not_stop_is_an_error_and_a_machine_is_killed(vmid: int, state: str, status: str) -> None:
     asked, manager = managed(vmid)
-    asked.api.cluster.guests[vmid].habits.heeds_shutdown = False
+    asked.api.cluster.guests[vmid].behaviour.heeds_shutdown = False
     path = f"{LXC if vmid == 101 else QEMU}/{vmid}/status"
     asked.task(f"{path}/shutdown?timeout=5")
     for _ in range(3):

@@ -61,7 +61,7 @@ def test_only_root_itself_may_skip_a_lock() -> None:
 
 def test_a_guest_that_does_not_heed_a_shutdown_is_stopped_by_force_only() -> None:
     asked = asking()
-    asked.api.cluster.guests[203].habits.heeds_shutdown = False
+    asked.api.cluster.guests[203].behaviour.heeds_shutdown = False
     path = "/nodes/pve1/qemu/203/status/shutdown?timeout=10"
     assert asked.task(path) == "VM quit/powerdown failed - got timeout"
     assert asked.get("/nodes/pve1/qemu/203/status/current")["status"] == "running"
@@ -72,14 +72,14 @@ def test_a_guest_that_does_not_heed_a_shutdown_is_stopped_by_force_only() -> Non
 def test_a_reboot_kills_a_container_that_takes_too_long_and_no_machine() -> None:
     asked = asking()
     for vmid in (101, 203):
-        asked.api.cluster.guests[vmid].habits.heeds_shutdown = False
+        asked.api.cluster.guests[vmid].behaviour.heeds_shutdown = False
     assert asked.task(f"{LXC}/101/status/reboot?timeout=5") == "OK"
     assert asked.task("/nodes/pve1/qemu/203/status/reboot?timeout=5") == "VM quit/powerdown failed - got timeout"
 
 
 def test_what_takes_longer_than_somebody_waits_ends_later() -> None:
     asked = asking()
-    asked.api.cluster.guests[101].habits.shutdown_seconds = 30
+    asked.api.cluster.guests[101].behaviour.shutdown_seconds = 30
     assert asked.task(f"{LXC}/101/status/shutdown?timeout=5") == "container did not stop"
     assert asked.get(f"{LXC}/101/status/current")["status"] == "stopped"  # the test's time is over at once
 

@@ -15,7 +15,7 @@ def test_each_release_has_its_own_instants() -> None:
 
 def test_before_a_guest_existed_nothing_is_known_and_little_before_it_was_started() -> None:
     guest = draft(101, "lxc", "pve1", "ct")
-    guest.born = 100.0
+    guest.created_at = 100.0
     rows = of_guest(guest, Reading(True, 1, 100, 5), Node("pve1", 1, "10.0.0.1"), [60, 120, 300], 360.0)
     assert rows[0] == {"time": 60}
     assert set(rows[1]) == {"time", "disk", "maxdisk", "maxcpu", "maxmem"}

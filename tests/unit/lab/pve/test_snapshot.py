@@ -138,7 +138,7 @@ def test_a_machine_that_cannot_save_its_state_keeps_no_lock() -> None:
     asked = asking()
     path = "/nodes/pve1/qemu/203/snapshot"
     assert asked.task(f"{path}?snapname=s0") == "OK"
-    asked.api.cluster.guests[203].habits.saves_state = False
+    asked.api.cluster.guests[203].behaviour.saves_state = False
     failed = asked.task(f"{path}?snapname=s1")
     assert failed == "VM 203 qmp command 'savevm-start' failed - The command savevm-start has not been found "
     assert {row["name"]: row.get("vmstate") for row in asked.get(path)} == {"s0": 0, "current": None}

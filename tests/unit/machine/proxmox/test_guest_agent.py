@@ -198,7 +198,7 @@ def test_a_file_that_arrives_otherwise_is_told() -> None:
 
 def test_a_file_that_is_too_long_is_not_read_to_its_end() -> None:
     with pytest.raises(errors.GuestFileDamaged, match="more than 10 bytes"):
-        read_file(Files(files={"/x": b"a" * 11}), VM, "/x", most=10)
+        read_file(Files(files={"/x": b"a" * 11}), VM, "/x", max_bytes=10)
 
 
 @pytest.mark.parametrize("chunked", [True, False])

@@ -23,7 +23,7 @@ def test_without_the_list_nothing_is_said_of_which_guests_there_are() -> None:
     unknown = report(None)
     unknown.lists(Permissions({"/": {"VM.Audit": 1, "Datastore.Audit": 1}}))
     assert "guests" not in unknown.values
-    assert unknown.ledger.facts() == []
+    assert unknown.quality.facts() == []
 
 
 def test_the_list_is_that_of_the_own_node() -> None:
@@ -42,7 +42,7 @@ def test_tasks_without_a_privilege_are_only_our_own() -> None:
     mine = report(ROWS)
     mine.tasks("n", [{"upid": "x"}], "Sys.Audit")
     assert mine.values["tasks"] == [{"upid": "x"}]
-    assert mine.ledger.facts()[0]["state"] == "forbidden"
+    assert mine.quality.facts()[0]["state"] == "forbidden"
 
 
 def told(delta: Delta, acknowledged: int, **bodies: int) -> list[str]:

@@ -53,12 +53,12 @@ class ActionModule(ActionBase):
         return {"changed": changed, "mine": False, "resumed": False}
 
     def _claim(self, ledger, options):
-        me, ends = owner_of(os.getppid(), os.environ.get(RUN, "")), time.monotonic() + options["wait"]
+        me, deadline = owner_of(os.getppid(), os.environ.get(RUN, "")), time.monotonic() + options["wait"]
         while True:
             state = ledger.claim(me)
             if state != "busy":
                 return {"changed": state in ("new", "resumed"), "mine": state != "done", "resumed": state == "resumed"}
-            if time.monotonic() > ends:
+            if time.monotonic() > deadline:
                 raise LedgerError(
                     "another playbook has been working on %s for more than %d s" % (ledger.key, options["wait"])
                 )

@@ -112,15 +112,15 @@ class ActionModule(ActionBase):
     def _to_result(self, run, options, patched):
         """Return the task's result, after a reboot if one is requested and required."""
         operation, ended = patched
-        good = operation["outcome"] in (*verdict.GOOD, *options["accept"])
-        rebooted = good and self._restart(run, options, operation)
-        good = good and operation["outcome"] != "not_rebooted"
+        succeeded = operation["outcome"] in (*verdict.GOOD, *options["accept"])
+        rebooted = succeeded and self._restart(run, options, operation)
+        succeeded = succeeded and operation["outcome"] != "not_rebooted"
         packages = bool(operation["package_list"])
         in_doubt = operation["outcome"] in ("unknown", "timed_out") and operation["package_list"] is None
         would = operation["mode"] == "apply" or self._task.check_mode
         result = {
             "changed": would and (packages or rebooted or in_doubt),
-            "failed": not good,
+            "failed": not succeeded,
             "msg": "%s: %s" % (operation["outcome"], operation["reason"]),
             "operation": operation,
             "rebooted": rebooted,
@@ -159,8 +159,8 @@ class ActionModule(ActionBase):
                 )
                 out, err = to_text(out, errors="replace"), to_text(err, errors="replace")
             else:
-                done = self._low_level_execute_command(line, in_data=stdin or EMPTY_INPUT, encoding_errors="replace")
-                code, out, err = done["rc"], done["stdout"], done["stderr"]
+                result = self._low_level_execute_command(line, in_data=stdin or EMPTY_INPUT, encoding_errors="replace")
+                code, out, err = result["rc"], result["stdout"], result["stderr"]
         except AnsibleError as error:
             raise NoResponse(to_text(error)) from error
         if "nanny-run-" not in out:

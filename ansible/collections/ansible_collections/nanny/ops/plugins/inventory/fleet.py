@@ -148,15 +148,15 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
         inventory.set_variable(name, "nanny", row)
         for key, value in connection(row, options.connection).items():
             inventory.set_variable(name, key, value)
-        for word in group_names(row):
-            inventory.add_child(options.groups.get(word) or self._group(word, options), name)
+        for group in group_names(row):
+            inventory.add_child(options.groups.get(group) or self._group(group, options), name)
         if options.constructs:
             self._construct(name, row, options)
 
-    def _group(self, word, options):
+    def _group(self, group, options):
         """Add a group and cache its sanitized name, since most groups recur for each host."""
-        options.groups[word] = self.inventory.add_group(self._sanitize_group_name(options.prefix + word))
-        return options.groups[word]
+        options.groups[group] = self.inventory.add_group(self._sanitize_group_name(options.prefix + group))
+        return options.groups[group]
 
     def _construct(self, name, row, options):
         known = {"nanny": row, "inventory_hostname": name}

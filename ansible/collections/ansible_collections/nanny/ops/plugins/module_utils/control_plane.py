@@ -143,8 +143,8 @@ class ControlPlane:
             raise ControlPlaneError("'%s' does not accept %s." % (name, ", ".join(unknown)))
         path = call.path.format(**{place: segment(value) for place, value in places.items()})
         headers = {"Idempotency-Key": key} if key else {}
-        again = bool(key) or call.method != "POST" if repeat is None else repeat
-        return self.raw(call.method, path, given, body, headers, again)
+        retry = bool(key) or call.method != "POST" if repeat is None else repeat
+        return self.raw(call.method, path, given, body, headers, retry)
 
     def raw(self, method, path, query=None, body=None, headers=None, repeat=True):
         """Return the body of a response. Raises ControlPlaneError when retries are exhausted or pointless."""
@@ -156,15 +156,15 @@ class ControlPlane:
         for tried in range(1, self._tries + 1):
             try:
                 return self._send_once(method, url, data, sent)
-            except HTTPError as refused:
-                error, again, after = (
-                    _refusal(method, path, refused),
-                    _may_repeat(refused.code, repeat),
-                    _retry_after(refused),
+            except HTTPError as response:
+                error, retry, after = (
+                    _refusal(method, path, response),
+                    _may_repeat(response.code, repeat),
+                    _retry_after(response),
                 )
-            except (URLError, OSError, ValueError) as broken:
-                error, again, after = self._unreachable(broken), repeat or _never_sent(broken), None
-            if not again or tried == self._tries:
+            except (URLError, OSError, ValueError) as os_error:
+                error, retry, after = self._unreachable(os_error), repeat or _never_sent(os_error), None
+            if not retry or tried == self._tries:
                 raise error
             self._sleep(_pause(tried, after, self._jitter()))
         raise ControlPlaneError("'tries' must be at least 1.")
@@ -193,8 +193,8 @@ class ControlPlane:
                 "%s did not respond with JSON. Is this a control plane of nanny-ops?" % self.url
             ) from error
 
-    def _unreachable(self, broken):
-        reason = getattr(broken, "reason", None) or broken
+    def _unreachable(self, error):
+        reason = getattr(error, "reason", None) or error
         hint = "Check that it is running and reachable from this host."
         if "CERTIFICATE_VERIFY_FAILED" in str(reason):
             hint = "Its certificate is not trusted here: set 'ca_file' to the CA that signed it."
@@ -217,9 +217,9 @@ def control_plane(options):
     )
 
 
-def segment(word):
+def segment(value):
     """Quote a value as one path segment."""
-    return quote(str(word), safe="")
+    return quote(str(value), safe="")
 
 
 def _check_url(url):
@@ -252,13 +252,13 @@ def _may_repeat(status, repeat):
     return status in (TRANSIENT if repeat else NOT_PROCESSED)
 
 
-def _never_sent(broken):
-    return isinstance(getattr(broken, "reason", broken), ConnectionRefusedError)
+def _never_sent(error):
+    return isinstance(getattr(error, "reason", error), ConnectionRefusedError)
 
 
-def _retry_after(refused):
+def _retry_after(response):
     """Return the seconds of Retry-After: a number, or a date relative to the response's Date."""
-    headers = refused.headers or {}
+    headers = response.headers or {}
     after = headers.get("Retry-After", "")
     if after.isdigit():
         return float(after)
@@ -279,19 +279,19 @@ def _pause(tried, after, jitter):
     return min(MAX_PAUSE, FIRST_PAUSE * 2 ** (tried - 1)) * (0.5 + jitter / 2)
 
 
-def _refusal(method, path, refused):
+def _refusal(method, path, response):
     """Return an error with the control plane's message and advice; a proxy's response has only its status."""
     try:
-        error_body = json.loads(refused.read(CAP))
+        error_body = json.loads(response.read(CAP))
     except (ValueError, OSError):
         error_body = {}
     error = error_body.get("error") if isinstance(error_body, dict) else None
     if isinstance(error, dict):  # the nested form, for operators
-        sentence, code, details = error.get("message", ""), error.get("code", ""), error.get("details")
+        message, code, details = error.get("message", ""), error.get("code", ""), error.get("details")
     else:  # the flat form, for agents
-        sentence, code = (
+        message, code = (
             (error_body.get("error_description", ""), error or "") if isinstance(error_body, dict) else ("", "")
         )
         details = error_body.get("details") if isinstance(error_body, dict) else None
-    parts = ["%s %s: %d." % (method, path, refused.code), sentence, ADVICE.get(refused.code, "")]
-    return ControlPlaneError(" ".join(part for part in parts if part), refused.code, code, details)
+    parts = ["%s %s: %d." % (method, path, response.code), message, ADVICE.get(response.code, "")]
+    return ControlPlaneError(" ".join(part for part in parts if part), response.code, code, details)

@@ -34,17 +34,17 @@ def body_of(options, names, agent_id):
     return body
 
 
-def wait(ask, is_over, timeout, clock, sleep, interval=2.0, longest=15.0):
+def wait(poll, is_over, timeout, clock, sleep, interval=2.0, max_interval=15.0):
     """Poll until ``is_over`` is true or ``timeout`` seconds have passed; return the last response.
 
-    The delay grows from ``interval`` to ``longest`` seconds, so that short orders return quickly.
+    The delay grows from ``interval`` to ``max_interval`` seconds, so that short orders return quickly.
     """
     until, pause = clock() + timeout, interval
-    result = ask()
+    result = poll()
     while not is_over(result) and clock() < until:
         sleep(min(pause, max(0.0, until - clock())))
-        pause = min(longest, pause * 1.3)
-        result = ask()
+        pause = min(max_interval, pause * 1.3)
+        result = poll()
     return result
 
 

@@ -73,8 +73,8 @@ class Play:
             "ansible_version": self._version,
         }
 
-    def _bounded(self, text, most):
-        cut = text[: min(most, MAX_CHARACTERS - self._characters)]
+    def _bounded(self, text, max_length):
+        cut = text[: min(max_length, MAX_CHARACTERS - self._characters)]
         self._characters += len(cut)
         return cut
 

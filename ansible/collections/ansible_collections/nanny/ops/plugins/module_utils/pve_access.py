@@ -71,10 +71,10 @@ def role_names(role):
 def plan_present(want, current, lifetime, now):
     """Return the steps from the current to the desired access; ``now`` in seconds since the epoch."""
     steps = _roles(want, current) + _user(want, current)
-    again = _renewal_reason(current, lifetime, now)
-    if again:
-        steps.append(_drop_token(want, again))
-    if again or current.token is None:
+    reason = _renewal_reason(current, lifetime, now)
+    if reason:
+        steps.append(_drop_token(want, reason))
+    if reason or current.token is None:
         steps.append(_add_token(want, lifetime, now))
         current = current._replace(grants=_of_user(want, current))
     else:

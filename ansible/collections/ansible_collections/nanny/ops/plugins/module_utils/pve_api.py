@@ -43,8 +43,8 @@ class PveError(Exception):
 class Refused(PveError):
     """Proxmox VE returned an error."""
 
-    def __init__(self, sentence, status):
-        super().__init__(sentence)
+    def __init__(self, message, status):
+        super().__init__(message)
         self.status = status
 
 
@@ -125,8 +125,8 @@ class Pve:
         """Log in with a password and return the authentication headers."""
         try:
             ticket = self.ask("post", "access/ticket", username=user, password=password)
-        except Refused as refused:
-            if refused.status != 401:
+        except Refused as error:
+            if error.status != 401:
                 raise
             raise PveError("%s refused the administrator's login. %s" % (self.url, ADVICE[401])) from None
         if ticket.get("NeedTFA"):
@@ -161,11 +161,11 @@ class Pve:
             sorted(tokens),
         )
 
-    def _translate_errors(self, method, path, ask):
+    def _translate_errors(self, method, path, request):
         try:
-            return ask()
-        except ResourceException as refused:
-            raise Refused(_error_message(method, path, refused), refused.status_code) from None
+            return request()
+        except ResourceException as error:
+            raise Refused(_error_message(method, path, error), error.status_code) from None
         except requests.exceptions.SSLError as broken:
             hint = "Its certificate is not trusted: supply it, or the cluster's CA, /etc/pve/pve-root-ca.pem."
             raise PveError("No answer from %s: %s. %s" % (self.url, _cause(broken), hint)) from None
@@ -180,8 +180,8 @@ def _read_certificates(file):
             certificates = [
                 ssl.PEM_cert_to_DER_cert(block) for block in PEM.findall(text.decode(text.pem(opened.read())))
             ]
-    except (OSError, ValueError) as broken:
-        raise PveError("The certificates in %s cannot be read: %s." % (file, broken)) from None
+    except (OSError, ValueError) as error:
+        raise PveError("The certificates in %s cannot be read: %s." % (file, error)) from None
     if not certificates:
         raise PveError("There is no PEM certificate in %s." % file)
     return certificates
@@ -202,14 +202,12 @@ def _split_list(text):
     return [word for word in (text or "").split(",") if word]
 
 
-def _cause(broken):
-    return getattr(broken.args[0], "reason", broken) if broken.args else broken
+def _cause(error):
+    return getattr(error.args[0], "reason", error) if error.args else error
 
 
-def _error_message(method, path, refused):
-    details = "; ".join(
-        "%s: %s" % pair for pair in sorted((refused.errors or {}).items()) if refused.status_code == 400
-    )
-    content = str(refused.content).strip()
-    parts = ["%s /%s: %d %s" % (method, path, refused.status_code, content + ("" if content[-1:] in ".!?" else "."))]
-    return " ".join(part for part in [*parts, details, ADVICE.get(refused.status_code, "")] if part)
+def _error_message(method, path, error):
+    details = "; ".join("%s: %s" % pair for pair in sorted((error.errors or {}).items()) if error.status_code == 400)
+    content = str(error.content).strip()
+    parts = ["%s /%s: %d %s" % (method, path, error.status_code, content + ("" if content[-1:] in ".!?" else "."))]
+    return " ".join(part for part in [*parts, details, ADVICE.get(error.status_code, "")] if part)

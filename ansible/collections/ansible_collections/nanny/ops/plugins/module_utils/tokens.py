@@ -24,9 +24,9 @@ def ensure(module, plane, noun, wanted):
     usable = [token for token in existing if token["condition"] == "usable" and _is_selected(token, options)]
     if options["state"] == "absent":
         return _to_result(_revoke(module, plane, noun, usable), usable, [], None)
-    fitting = [token for token in usable if _settings(token, noun) == _settings(wanted, noun)]
-    if fitting and not options["force"]:
-        return {"changed": False, "token_info": fitting[0], "secret": None, "revoked": []}
+    matching = [token for token in usable if _settings(token, noun) == _settings(wanted, noun)]
+    if matching and not options["force"]:
+        return {"changed": False, "token_info": matching[0], "secret": None, "revoked": []}
     created = _create(module, plane, noun, wanted)
     _revoke(module, plane, noun, usable)
     return _to_result(True, usable, [wanted], created)

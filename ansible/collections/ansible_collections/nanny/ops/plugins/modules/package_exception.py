@@ -131,12 +131,12 @@ def work(module, plane):
     place = {name: options[name] for name in SELECTORS}
     existing = [row for row in plane.every("exceptions", active=True) if place == {key: row[key] for key in SELECTORS}]
     wanted = {name: options[name] for name in EXCEPTION} if options["state"] == "present" else None
-    fitting = [row for row in existing if wanted and _matches(row, wanted)][:1]
-    unwanted = [row for row in existing if row not in fitting]
-    created = fitting[0] if fitting else None
-    changed = bool(unwanted) or bool(wanted and not fitting)
+    matching = [row for row in existing if wanted and _matches(row, wanted)][:1]
+    unwanted = [row for row in existing if row not in matching]
+    created = matching[0] if matching else None
+    changed = bool(unwanted) or bool(wanted and not matching)
     if changed and not module.check_mode:
-        if wanted and not fitting:
+        if wanted and not matching:
             created = plane.ask("add exception", body=wanted)
         for row in unwanted:
             plane.ask("end exception", exception_id=row["id"])

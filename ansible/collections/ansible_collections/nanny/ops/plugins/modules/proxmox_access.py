@@ -223,10 +223,10 @@ def work(options, api, now, check_mode):
     lifetime = pve_access.Lifetime(options["token_days"], options["renew_days"], options["rotate"])
     if options["state"] == "present":
         steps = pve_access.plan_present(want, current, lifetime, now)
-        becomes = pve_access.diff_after(want, current, steps, lifetime, now)
+        after = pve_access.diff_after(want, current, steps, lifetime, now)
     else:
         steps = pve_access.plan_absent(want, current, options["role"])
-        becomes = pve_access.diff_after_removal(want, current)
+        after = pve_access.diff_after_removal(want, current)
     return {
         "changed": bool(steps),
         "changes": [description for step in steps for description in step.descriptions],
@@ -234,7 +234,7 @@ def work(options, api, now, check_mode):
         "secret": "" if check_mode else _do(api, steps),
         "release": release,
         "privileges": want.roles,
-        "diff": {"before": pve_access.to_diff(current, want), "after": becomes},
+        "diff": {"before": pve_access.to_diff(current, want), "after": after},
     }
 
 

@@ -146,9 +146,9 @@ def _records(stdout):
             yield record
 
 
-def _text(record, key, longest):
+def _text(record, key, max_length):
     value = record.get(key)
-    return plain(value)[:longest] if isinstance(value, str) else ""
+    return plain(value)[:max_length] if isinstance(value, str) else ""
 
 
 def _left(report, record):
@@ -186,10 +186,10 @@ def _system(report, record):
     report["system"]["support_end"] = _text(record, "support_end", WORD)
 
 
-def _appender(attribute, key, longest, most=None):
+def _appender(attribute, key, max_length, max_items=None):
     def add(report, record):
-        text = _text(record, key, longest)
-        if text and len(report[attribute]) < (most or LIMITS["paths"]) and text not in report[attribute]:
+        text = _text(record, key, max_length)
+        if text and len(report[attribute]) < (max_items or LIMITS["paths"]) and text not in report[attribute]:
             report[attribute].append(text)
 
     return add

@@ -121,8 +121,8 @@ def command(program, mark, *arguments, environment=None):
 def parse_reply(stdout, mark):
     """Parse a program's output: for each keyword the rest of its line and the lines below; {} if truncated."""
     values = {}
-    for piece in ("\n" + stdout).split("\n" + mark + " ")[1:]:
-        head, _sign, body = piece.partition("\n")
+    for chunk in ("\n" + stdout).split("\n" + mark + " ")[1:]:
+        head, _sign, body = chunk.partition("\n")
         word, _sign, rest = head.partition(" ")
         values[word.strip()] = (rest.strip(), body)
     return values if "end" in values else {}

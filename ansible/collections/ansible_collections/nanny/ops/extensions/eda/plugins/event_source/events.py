@@ -153,11 +153,11 @@ class Position:
             if not self.seq.isdigit():
                 raise ValueError("%s holds no event number; remove it to start over" % self.path)
 
-    def save(self, seq: str, late: float = 0) -> None:
-        """Record that all events up to this one were delivered; the file is written ``late`` seconds later."""
+    def save(self, seq: str, delay: float = 0) -> None:
+        """Record that all events up to this one were delivered; the file is written ``delay`` seconds later."""
         self.seq = seq
-        if late:
-            asyncio.get_running_loop().call_later(late, self._write, seq)
+        if delay:
+            asyncio.get_running_loop().call_later(delay, self._write, seq)
         else:
             self._write(seq)
 
@@ -216,9 +216,9 @@ async def main(queue: asyncio.Queue[Any], args: dict[str, Any]) -> None:
             try:
                 await init_position(session, url, context, position)
                 await follow(session, url, context, position, sink, kinds)
-            except (aiohttp.ClientError, asyncio.TimeoutError, OSError) as broken:
-                log.warning("nanny.ops.events: the stream broke: %s", broken or type(broken).__name__)
-                requested_delay = retry_after(getattr(broken, "headers", None) or {})
+            except (aiohttp.ClientError, asyncio.TimeoutError, OSError) as error:
+                log.warning("nanny.ops.events: the stream broke: %s", error or type(error).__name__)
+                requested_delay = retry_after(getattr(error, "headers", None) or {})
             pause = FIRST_PAUSE if position.seq != before else min(MAX_PAUSE, pause * 2)
             spread = pause * (0.5 + random.random() / 2)  # noqa: S311  only jitter
             await asyncio.sleep(max(spread, min(MAX_RETRY_AFTER, requested_delay)))
