@@ -3,7 +3,7 @@
 import types
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields, is_dataclass
-from functools import cache
+from functools import cache, reduce
 from math import isfinite
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
@@ -38,11 +38,10 @@ def _fields(record: type) -> dict[str, tuple[Validator, bool]]:
 def _check(kind: Any) -> Validator:
     origin, inner = get_origin(kind), get_args(kind)
     if origin is Annotated:
-        first, bounds = _check(inner[0]), [_bound(item) for item in inner[1:]]
-        return lambda value: first(value) and all(within(value) for within in bounds)
+        return reduce(_both, map(_bound, inner[1:]), _check(inner[0]))
     if origin in (Union, types.UnionType):
-        some = [_check(item) for item in inner]
-        return lambda value: any(fits(value) for fits in some)
+        fits = reduce(_either, (_check(item) for item in inner if item is not types.NoneType))
+        return (lambda value: value is None or fits(value)) if types.NoneType in inner else fits
     if origin is Literal:
         return lambda value: value in inner
     if origin is list:
@@ -54,17 +53,26 @@ def _check(kind: Any) -> Validator:
     return _plain(kind)
 
 
+def _both(first: Validator, second: Validator) -> Validator:
+    """Chain checks directly: a generator for each value costs more than the checks."""
+    return lambda value: first(value) and second(value)
+
+
+def _either(first: Validator, second: Validator) -> Validator:
+    return lambda value: first(value) or second(value)
+
+
 def _plain(kind: Any) -> Validator:
     if kind is float:
         return lambda value: isinstance(value, int | float) and isfinite(value)
     if kind is str:
         return lambda value: isinstance(value, str) and "\0" not in value
     if is_dataclass(kind):
-        return lambda value: isinstance(value, Mapping) and _is_integer(kind, value)
+        return lambda value: isinstance(value, Mapping) and _is_valid_record(kind, value)
     return lambda value: isinstance(value, kind)
 
 
-def _is_integer(record: Any, value: Mapping[str, Any]) -> bool:
+def _is_valid_record(record: Any, value: Mapping[str, Any]) -> bool:
     needed = {name for name, (_, must) in _fields(record).items() if must}
     return needed <= set(value) and not conform(record, value)[1]
 
