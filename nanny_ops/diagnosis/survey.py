@@ -155,7 +155,8 @@ class Survey:
 
     def mentions(self, words: Iterable[str]) -> int:
         """Return how many of the words begin a word of the question."""
-        return sum(bool(re.search(rf"(?<!\w){re.escape(word.lower())}", self.question)) for word in words if word)
+        contained = [word for word in map(str.lower, words) if word and word in self.question]  # cheaper than a search
+        return sum(bool(re.search(rf"(?<!\w){re.escape(word)}", self.question)) for word in contained)
 
 
 def shared(read: Callable[[Survey], T]) -> Callable[[Survey], T]:
