@@ -25,12 +25,21 @@ pytest_plugins = ["tests.tiers"]
 settings.register_profile("unhurried", deadline=None)
 settings.load_profile("unhurried")
 
+# With Python's thresholds the garbage collector takes a large share of importing, and of the tests.
+gc.set_threshold(100_000, 20, 20)
+
 #: Seconds the server has to answer after its start.
 POSTGRES_START = 30
 
 
 def pytest_collection_finish() -> None:
     """Exempt modules and test items from garbage collection: each full pass over them takes about a second."""
+    gc.freeze()
+
+
+def pytest_sessionfinish() -> None:
+    """Collect garbage once, so that leaks are reported, and spare pytest and Python several more passes."""
+    gc.collect()
     gc.freeze()
 
 
