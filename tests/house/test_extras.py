@@ -5,11 +5,11 @@ import re
 import sys
 import tomllib
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.house.tree import PACKAGE, ROOT, Module, module_at
+
 #: Import name of a distribution, where they differ.
 IMPORTED_AS = {
     "argon2-cffi": "argon2",
@@ -56,7 +56,7 @@ ENOUGH_FOR = {
 @pytest.mark.parametrize("extra", sorted(ENOUGH_FOR))
 def test_an_extra_is_enough_for_its_process(extra: str) -> None:
     allowed = offered(extra) | set(sys.stdlib_module_names) | {"nanny_ops"}
-    wanted = {(name, str(file.relative_to(ROOT))) for file in files(extra) for name in imports(file)}
+    wanted = {(name, str(file.path.relative_to(ROOT))) for file in files(extra) for name in imports(file)}
     assert {use for use in wanted if use[0] not in allowed and LOADED_BY.get(use[1]) != use[0]} == set()
 
 
@@ -69,14 +69,13 @@ def test_an_extra_brings_nothing_that_is_not_used(extra: str) -> None:
     assert offered(extra, deep=False) - used - by_name == set()
 
 
-def files(extra: str) -> Iterator[Path]:
-    for part in ENOUGH_FOR[extra]:
-        path = ROOT / "nanny_ops" / part
-        yield from [path] if path.is_file() else path.rglob("*.py")
+def files(extra: str) -> list[Module]:
+    parts = [PACKAGE / part for part in ENOUGH_FOR[extra]]
+    return [module_at(file) for path in parts for file in ([path] if path.is_file() else path.rglob("*.py"))]
 
 
-def imports(file: Path) -> Iterator[str]:
-    for node in ast.walk(ast.parse(file.read_text())):
+def imports(file: Module) -> Iterator[str]:
+    for node in file.statements:
         if isinstance(node, ast.Import):
             yield from (alias.name.partition(".")[0] for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.level == 0 and node.module:

@@ -18,10 +18,14 @@ MARKDOWN = MarkdownIt("commonmark").enable("table")
 
 
 @cache
+def _tokens(page: Path) -> list[Token]:
+    return MARKDOWN.parse(page.read_text())
+
+
+@cache
 def _anchors(page: Path) -> set[str]:
     """Return the names that GitHub gives to the headings of a page."""
-    tokens = MARKDOWN.parse(page.read_text())
-    titles = [after for token, after in pairwise(tokens) if token.type == "heading_open"]
+    titles = [after for token, after in pairwise(_tokens(page)) if token.type == "heading_open"]
     seen: Counter[str] = Counter()
     names = set()
     for title in titles:
@@ -40,7 +44,7 @@ def _inline(tokens: list[Token]) -> Iterator[Token]:
 
 def _dead_links(page: Path) -> list[str]:
     dead = []
-    for token in _inline(MARKDOWN.parse(page.read_text())):
+    for token in _inline(_tokens(page)):
         link = str(token.attrs.get("href") or token.attrs.get("src") or "")
         if not link or re.match(r"[a-z]+:", link):
             continue
@@ -72,7 +76,7 @@ def test_pages_that_code_and_messages_name_exist() -> None:
         (str(path.relative_to(ROOT)), name)
         for path in tracked_files()
         if path.suffix in {".py", ".yml", ".toml", ".sh", ".service"}
-        for name in re.findall(r"\bdocs/([a-z-]+\.md)", path.read_text(errors="replace"))
+        for name in re.findall(r"docs/(?<!\wdocs/)([a-z-]+\.md)", path.read_text(errors="replace"))
     }
     assert len(named) > 10
     assert [(file, name) for file, name in sorted(named) if name not in pages] == []

@@ -18,7 +18,7 @@ NONSENSE = "-o x=$(id); \t|\x7f"
 
 def patterns(module: Module) -> Iterator[str]:
     """Yield what is given as ``pattern=``: pydantic searches for it, it does not compare the whole text."""
-    for node in ast.walk(module.tree):
+    for node in ast.walk(module.tree) if "pattern=" in module.text else ():
         if isinstance(node, ast.keyword) and node.arg == "pattern":
             yield ast.literal_eval(node.value)
 
@@ -26,7 +26,7 @@ def patterns(module: Module) -> Iterator[str]:
 def loosely_used(module: Module) -> Iterator[tuple[str, str]]:
     """Yield compiled patterns, by name, that are asked by ``match`` or ``search``, to which a beginning is enough."""
     known = {}
-    for node in module.tree.body:
+    for node in module.tree.body if "re.compile" in module.text else ():
         if isinstance(node, ast.Assign) and isinstance(node.value, ast.Call) and isinstance(node.targets[0], ast.Name):
             call = node.value
             if ast.unparse(call.func) == "re.compile" and isinstance(call.args[0], ast.Constant):

@@ -8,7 +8,7 @@ import pytest
 from tests.house.tree import ROOT, tracked_files
 
 #: Written in pieces, so that this file does not match itself.
-WORKSPACE = re.compile(r"(?:^|[^\w./-])/(?:" + "|".join(["wo" + "rk", "fa" + "rm", "home/" + r"\w+"]) + r")/")
+WORKSPACE = re.compile(r"/(?<![\w./-]/)(?:" + "|".join(["wo" + "rk", "fa" + "rm", "home/" + r"\w+"]) + r")/")
 REGISTRY = re.compile(r"https?://|(?:index|registry|find-links)[-_]?url|--find-links|-i |file://")
 #: The longest file that is read; larger ones are recorded data.
 LARGEST = 1_000_000
@@ -21,10 +21,9 @@ def _text(path: Path) -> str:
 
 def test_no_file_names_a_path_of_one_machine() -> None:
     found = [
-        f"{path.relative_to(ROOT)}: {line.strip()[:100]}"
+        f"{path.relative_to(ROOT)}: {match.string[match.start() :][:100]}"
         for path in tracked_files()
-        for line in _text(path).splitlines()
-        if WORKSPACE.search(line)
+        for match in WORKSPACE.finditer(_text(path))
     ]
     assert not found
 

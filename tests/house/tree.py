@@ -35,9 +35,18 @@ class Module:
         """Return the syntax tree."""
         return ast.parse(self.text)
 
+    @cached_property
+    def statements(self) -> list[ast.AST]:
+        """Return every statement, nested ones too; ``ast.walk`` also visits expressions, which are ten times more."""
+        found: list[ast.AST] = list(self.tree.body)
+        for node in found:
+            for block in ("body", "orelse", "finalbody", "handlers", "cases"):
+                found.extend(getattr(node, block, ()))
+        return found
+
     def functions(self) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
         """Yield every function and method, nested ones too."""
-        return (node for node in ast.walk(self.tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+        return (node for node in self.statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
 
     def public(self) -> Iterator[tuple[str, Definition]]:
         """Yield each public class, function and method with its dotted name; special methods are not public."""
@@ -58,10 +67,16 @@ def _public(parent: ast.AST, prefix: str) -> Iterator[tuple[str, Definition]]:
 
 
 @cache
+def module_at(path: Path) -> Module:
+    """Return the module of a file, which is parsed once for all tests."""
+    return Module(path)
+
+
+@cache
 def modules() -> list[Module]:
     """Return every module of the package but alembic's revisions, which are generated and named by number."""
     return [
-        Module(path)
+        module_at(path)
         for path in sorted(PACKAGE.rglob("*.py"))
         if "migrations" not in path.relative_to(PACKAGE).parts[:-1]
     ]
