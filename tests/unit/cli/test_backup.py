@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.db import app
 from nanny_ops.cli.user import app as people
 from nanny_ops.errors import SettingsError
+from tests.unit.control.sqlite_store import with_store
 
 RUN = CliRunner()
 
@@ -33,6 +34,7 @@ def add(home: Path, email: str) -> None:
 
 @pytest.fixture
 def kept(tmp_path: Path) -> Path:
+    with_store(tmp_path / "data")
     add(tmp_path, "first@example.com")
     assert db(tmp_path, "backup").exit_code == 0
     (made,) = (tmp_path / "kept").iterdir()

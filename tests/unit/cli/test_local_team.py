@@ -9,6 +9,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.team import app
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from tests.unit.cli.test_user import add
+from tests.unit.control.sqlite_store import with_store
 
 
 def run(directory: Path, *arguments: str, team: str = "") -> Result:
@@ -18,7 +19,7 @@ def run(directory: Path, *arguments: str, team: str = "") -> Result:
 
 
 def test_a_team_goes_through_its_life(tmp_path: Path) -> None:
-    add(tmp_path, "op@example.com")
+    add(with_store(tmp_path), "op@example.com")
     assert run(tmp_path, "key").stdout.startswith("ssh-ed25519 ")  # there is but one
     assert "team join lab" in run(tmp_path, "add", "lab").output
     assert "operator in lab" in run(tmp_path, "join", "lab", "--email", "op@example.com", "--role", "operator").output
@@ -44,4 +45,4 @@ def test_a_team_goes_through_its_life(tmp_path: Path) -> None:
     ],
 )
 def test_bad_input_is_refused(tmp_path: Path, arguments: list[str], wrong: type[BaseException]) -> None:
-    assert isinstance(run(tmp_path, *arguments).exception, wrong)
+    assert isinstance(run(with_store(tmp_path), *arguments).exception, wrong)

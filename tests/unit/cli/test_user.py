@@ -14,6 +14,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import audit
 from nanny_ops.control.store.audit_actor import CALLER, SYSTEM
 from nanny_ops.errors import Conflict, ValidationFailed
+from tests.unit.control.sqlite_store import with_store
 
 RUN = CliRunner()
 PASSWORD = "a long pass phrase\n"
@@ -49,16 +50,16 @@ def test_the_first_person_is_made_before_the_first_serve(tmp_path: Path) -> None
     [("root", PASSWORD, SystemExit), ("viewer", "short\n", ValidationFailed), ("viewer", "", ValidationFailed)],
 )
 def test_bad_input_is_refused(tmp_path: Path, role: str, password: str, wrong: type[BaseException]) -> None:
-    assert isinstance(add(tmp_path, "a@example.com", role, password).exception, wrong)
+    assert isinstance(add(with_store(tmp_path), "a@example.com", role, password).exception, wrong)
 
 
 def test_an_account_is_made_once(tmp_path: Path) -> None:
-    add(tmp_path, "a@example.com")
+    add(with_store(tmp_path), "a@example.com")
     assert isinstance(add(tmp_path, "a@example.com").exception, Conflict)
 
 
 def test_who_typed_it_is_noted(tmp_path: Path) -> None:
-    add(tmp_path, "a@example.com")
+    add(with_store(tmp_path), "a@example.com")
     run(tmp_path, "disable", "--email", "a@example.com")
     database = open_database(Settings(data_dir=tmp_path))
     rows = database.read_now(lambda tx: audit.after(tx, audit.Filter(teams=None), 0))

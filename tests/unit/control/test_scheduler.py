@@ -17,11 +17,12 @@ from nanny_ops.control.store import operation as store
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store import usage as usage_store
 from nanny_ops.protocol.clock import micros, now
+from tests.unit.control.sqlite_store import with_store
 
 
 @pytest.mark.rows("F11")
 async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None:
-    state = make_state(Settings(data_dir=tmp_path))
+    state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(hours=1))
@@ -42,7 +43,7 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
 
 
 async def test_a_tick_without_database_is_a_warning_not_a_crash(tmp_path: Path) -> None:
-    state = make_state(Settings(data_dir=tmp_path))
+    state = make_state(Settings(data_dir=with_store(tmp_path)))
     state.database.start()  # never migrated: the table is not there
     for job in scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts)).get_jobs():
         await job.func()
@@ -50,7 +51,7 @@ async def test_a_tick_without_database_is_a_warning_not_a_crash(tmp_path: Path) 
 
 
 async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) -> None:
-    state = make_state(Settings(data_dir=tmp_path))
+    state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(hours=3))
@@ -72,7 +73,7 @@ async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) 
 
 
 async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: Path) -> None:
-    state = make_state(Settings(data_dir=tmp_path))
+    state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(days=800))

@@ -11,6 +11,7 @@ from nanny_ops.control.api.start_page import prefers_html
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.web.asset import url_of
+from tests.unit.control.sqlite_store import with_store
 
 BROWSER = "text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,*/*;q=0.8"
 
@@ -18,7 +19,7 @@ BROWSER = "text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,*/*;
 @pytest.fixture
 async def client(tmp_path: Path) -> AsyncIterator[httpx.AsyncClient]:
     """A client of a control plane that is ready."""
-    app = create_app(Settings(data_dir=tmp_path))
+    app = create_app(Settings(data_dir=with_store(tmp_path)))
     await asyncio.to_thread(prepare, app.state.control.database)
     app.state.control.phase = "ready"
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://ops.test:8000") as client:

@@ -14,6 +14,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import team as teams
 from nanny_ops.errors import TokenMalformed, TokenMissing
 from nanny_ops.protocol.clock import now
+from tests.unit.control.sqlite_store import with_store
 
 
 @pytest.mark.rows("G0-AU-09")
@@ -40,14 +41,14 @@ def test_anything_else_is_malformed(header: str) -> None:
     ],
 )
 def test_the_public_address(tmp_path: Path, given: dict[str, object], url: str) -> None:
-    state = make_state(Settings(data_dir=tmp_path, **given))  # type: ignore[arg-type]
+    state = make_state(Settings(data_dir=with_store(tmp_path), **given))  # type: ignore[arg-type]
     assert state.public_url == url
     state.database.close()
 
 
 @pytest.mark.parametrize("team", ["", teams.DEFAULT])
 async def test_who_follows_is_known_until_the_token_ends_or_its_rights_change(tmp_path: Path, team: str) -> None:
-    app = create_app(Settings(data_dir=tmp_path))
+    app = create_app(Settings(data_dir=with_store(tmp_path)))
     state, began = app.state.control, now()
     prepare(state.database)
     made = state.database.write_now(lambda tx: users.add(tx, "a@example.com", "operator", "hash", began))

@@ -11,6 +11,7 @@ from nanny_ops.control.services import user as people
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import user as users
 from nanny_ops.protocol.clock import micros, now
+from tests.unit.control.sqlite_store import with_store
 
 ADDRESS, PASSWORD = "a@example.com", "correct horse battery staple"
 
@@ -25,7 +26,7 @@ ADDRESS, PASSWORD = "a@example.com", "correct horse battery staple"
 async def test_a_password_that_changes_while_it_is_checked_opens_no_session(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, sent: dict[str, dict[str, str]]
 ) -> None:
-    app = create_app(Settings(data_dir=tmp_path))
+    app = create_app(Settings(data_dir=with_store(tmp_path)))
     control = app.state.control
     control.phase = "ready"
     prepare(control.database)

@@ -13,7 +13,7 @@ from nanny_ops.control.services import order as orders
 from nanny_ops.control.services import patch, result
 from nanny_ops.control.services.principal import HostAgent, Person
 from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import audit, schema
+from nanny_ops.control.store import audit
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as store
 from nanny_ops.control.store import team as teams
@@ -25,6 +25,7 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Ack, AckAnswer, Renew
 from nanny_ops.protocol.patch import ResultMetadata
 from tests.unit.control.services.test_operation import order
+from tests.unit.control.sqlite_store import with_store
 
 ONE, TWO, FAR = (HostAgent(f"agent-{name}", teams.DEFAULT, name) for name in ("one", "two", "far"))
 OPERATOR = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
@@ -83,8 +84,7 @@ class Plane:
 
 @pytest.fixture
 def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
-    database = Database(sqlite_url(tmp_path))
-    schema.upgrade(database)
+    database = Database(sqlite_url(with_store(tmp_path)))
     yield filled(database, now)
     database.close()
 

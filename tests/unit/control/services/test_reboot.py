@@ -20,7 +20,6 @@ from nanny_ops.control.services.principal import HostAgent, Person
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as store
-from nanny_ops.control.store import schema
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.control.store.operation import Operation
@@ -32,6 +31,7 @@ from nanny_ops.protocol.legacy import NANNYAGENT
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.reboot import RebootRequest, RebootResult
 from tests.unit.control.services.test_operation import order
+from tests.unit.control.sqlite_store import with_store
 
 AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1.example.com", dialect=NANNYAGENT)
 NEW = HostAgent("agent-2", teams.DEFAULT, "pve2")
@@ -81,8 +81,7 @@ class Plane:
 
 @pytest.fixture
 def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
-    database = Database(sqlite_url(tmp_path))
-    schema.upgrade(database)
+    database = Database(sqlite_url(with_store(tmp_path)))
     database.write_now(lambda tx: teams.ensure_default(tx, micros(now)))
     for who in (AGENT, NEW):
         row = agents.Agent(
