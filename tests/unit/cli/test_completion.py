@@ -5,15 +5,16 @@ import os
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.cli import completion, operator
 from nanny_ops.cli.completion import GUEST, values
 
+Complete = Callable[[str, str], list[str]]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 ROWS = {
     "/api/proxmox/guests": [
@@ -51,10 +52,30 @@ def plane() -> Iterator[str]:
         server.shutdown()
 
 
-def complete(line: str, url: str, shell: str = "bash") -> list[str]:
+@pytest.fixture
+def complete(plane: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Complete:
+    """Return what runs the program's ``main`` for a shell, with time to wait for the control plane."""
+    for name in [name for name in os.environ if name.startswith("NANNY_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("NANNY_URL", plane)
+    monkeypatch.setenv("NANNY_TOKEN", "nop_x")
+    monkeypatch.setattr(completion, "DEADLINE", 100)
+
+    def run(line: str, shell: str) -> list[str]:
+        monkeypatch.setenv("_NANNY_OPS_COMPLETE", shell)
+        monkeypatch.setattr(sys, "argv", ["nanny-ops", line])
+        operator.main()
+        printed = capsys.readouterr()
+        assert printed.err == ""
+        return printed.out.splitlines()
+
+    return run
+
+
+def ask_program(line: str, url: str, program: Sequence[str | Path] = (PROGRAM,)) -> list[str]:
     env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")}
-    env |= {"_NANNY_OPS_COMPLETE": shell, "NANNY_URL": url, "NANNY_TOKEN": "nop_x"}
-    done = subprocess.run([PROGRAM, line], capture_output=True, text=True, timeout=60, env=env, check=False)
+    env |= {"_NANNY_OPS_COMPLETE": "bash", "NANNY_URL": url, "NANNY_TOKEN": "nop_x"}
+    done = subprocess.run([*program, line], capture_output=True, text=True, env=env, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout.splitlines()
 
@@ -77,23 +98,33 @@ def complete(line: str, url: str, shell: str = "bash") -> list[str]:
         ("nanny-ops nothing show ", []),
     ],
 )
-def test_bash(line: str, found: list[str], plane: str) -> None:
-    assert complete(line, plane) == found
+def test_bash(line: str, found: list[str], complete: Complete) -> None:
+    assert complete(line, "bash") == found
 
 
-def test_zsh_and_fish_are_told_what_a_value_is(plane: str) -> None:
-    assert complete("nanny-ops guest show w", plane, "zsh") == ["web1:101 lxc pve1 running"]
-    assert complete("nanny-ops guest show w", plane, "fish") == ["web1\t101 lxc pve1 running"]
-    assert complete("nanny-ops guest list --node=pve2", plane, "fish") == ["--node=pve2"]
+def test_zsh_and_fish_are_told_what_a_value_is(complete: Complete) -> None:
+    assert complete("nanny-ops guest show w", "zsh") == ["web1:101 lxc pve1 running"]
+    assert complete("nanny-ops guest show w", "fish") == ["web1\t101 lxc pve1 running"]
+    assert complete("nanny-ops guest list --node=pve2", "fish") == ["--node=pve2"]
+
+
+def test_a_new_process_completes_names(plane: str) -> None:
+    patient = "from nanny_ops.cli import completion, launch; completion.DEADLINE = 100; launch.operator()"
+    assert ask_program("nanny-ops guest show ", plane, [sys.executable, "-c", patient]) == ["web1", "db1"]
 
 
 def test_nothing_is_said_of_a_control_plane_that_does_not_answer() -> None:
     with ThreadingHTTPServer(("127.0.0.1", 0), Plane) as silent:  # it listens, and nobody accepts
-        before = time.monotonic()
-        assert complete("nanny-ops guest show ", f"http://127.0.0.1:{silent.server_port}") == []
-        assert time.monotonic() - before < 20  # the client itself would wait for minutes
-    assert complete("nanny-ops guest show ", "http://127.0.0.1:9") == []
-    assert complete("nanny-ops guest show ", "no address") == []
+        assert ask_program("nanny-ops guest show ", f"http://127.0.0.1:{silent.server_port}") == []
+    assert ask_program("nanny-ops guest show ", "http://127.0.0.1:9") == []
+    assert ask_program("nanny-ops guest show ", "no address") == []
+
+
+def test_a_late_answer_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    over = threading.Event()
+    monkeypatch.setattr(completion, "_fetch", lambda *_: over.wait())
+    assert completion.ask(GUEST, "") == {}
+    over.set()
 
 
 def test_control_characters_never_reach_the_prompt() -> None:

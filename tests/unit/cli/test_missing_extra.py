@@ -1,5 +1,6 @@
 """With the extra ``cli`` alone everything is listed, and what needs another extra says which."""
 
+import json
 import os
 import re
 import subprocess
@@ -11,8 +12,8 @@ import pytest
 from nanny_ops.cli.missing_extra import advice
 from nanny_ops.cli.operator import NOUNS
 
-#: Hides what is not installed with an extra, and runs a program's function as its script does.
-PROGRAM = """
+#: Hides what is not installed with an extra, and imports what the program's script does.
+HIDE = """
 import importlib, sys
 class Hidden:
     def find_spec(self, name, path=None, target=None):
@@ -21,8 +22,24 @@ class Hidden:
 HIDDEN = set(sys.argv.pop(1).split(","))
 sys.meta_path.insert(0, Hidden())
 from nanny_ops.cli import launch
-getattr(launch, sys.argv.pop(1))()
 """
+#: Calls the help of each noun in a process of its own, forked after the imports that nearly all of them share.
+EACH_NOUN = """
+import contextlib, io, json, os
+import nanny_ops.cli.operator, nanny_ops.client
+for noun in sys.argv[1:]:
+    if os.fork() == 0:
+        sys.argv[1:] = [noun, "--help"]
+        with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()) as errors:
+            try:
+                launch.operator()
+            except SystemExit as end:
+                code = end.code or 0
+        print(json.dumps([noun, code, errors.getvalue()]), flush=True)
+        os._exit(0)
+    os.wait()
+"""
+BY_MODULE = metadata.packages_distributions()
 
 
 def installed(*names: str) -> set[str]:
@@ -44,10 +61,9 @@ def installed(*names: str) -> set[str]:
 def hidden(*names: str) -> str:
     """Return the import names of all that would not be there if only these distributions were installed."""
     kept = installed(*names) | {"nanny-ops", "pip", "setuptools"}
-    by_module = metadata.packages_distributions()
     return ",".join(
         module
-        for module, owners in by_module.items()
+        for module, owners in BY_MODULE.items()
         if not {owner.lower().replace("_", "-") for owner in owners} & kept and not module.startswith("_")
     )
 
@@ -56,9 +72,13 @@ CLI = hidden("cryptography", "httpx", "msgspec", "pyyaml", "rich", "typer")
 
 
 def run(without: str, program: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    return run_code(without, f"launch.{program}()", *arguments)
+
+
+def run_code(without: str, code: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
     env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")} | {"HOME": "/nonexistent"}
-    argv = [sys.executable, "-c", PROGRAM, without, program, *arguments]
-    return subprocess.run(argv, capture_output=True, text=True, timeout=60, env=env, check=False)
+    argv = [sys.executable, "-c", HIDE + code, without, *arguments]
+    return subprocess.run(argv, capture_output=True, text=True, env=env, check=False)
 
 
 def test_the_help_lists_all_commands() -> None:
@@ -69,15 +89,15 @@ def test_the_help_lists_all_commands() -> None:
     assert len(done.stdout.splitlines()) <= 40, "it fits a screen"
 
 
-@pytest.mark.parametrize("noun", NOUNS)
-def test_a_command_works_or_names_its_extra(noun: str) -> None:
-    done = run(CLI, "operator", noun, "--help")
-    if noun in {"serve", "db"}:
-        assert done.returncode == 2
-        assert "pip install 'nanny-ops[control]'" in done.stderr
-        assert "Traceback" not in done.stderr
-    else:
-        assert done.returncode == 0, done.stderr
+def test_a_command_works_or_names_its_extra() -> None:
+    done = run_code(CLI, EACH_NOUN, *NOUNS)
+    ends = {noun: (code, errors) for noun, code, errors in map(json.loads, done.stdout.splitlines())}
+    assert list(ends) == list(NOUNS), done.stderr
+    for code, errors in (ends.pop("serve"), ends.pop("db")):
+        assert code == 2
+        assert "pip install 'nanny-ops[control]'" in errors
+        assert "Traceback" not in errors
+    assert {noun: errors for noun, (code, errors) in ends.items() if code} == {}
 
 
 def test_a_call_that_needs_another_extra_names_it() -> None:

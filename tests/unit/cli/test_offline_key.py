@@ -18,7 +18,7 @@ def never() -> str:
 
 
 def openssl(*words: str | Path) -> None:
-    subprocess.run(["openssl", *words], check=True, timeout=20, capture_output=True)
+    subprocess.run(["openssl", *words], check=True, timeout=60, capture_output=True)
 
 
 def assert_signs(key: Signer) -> None:

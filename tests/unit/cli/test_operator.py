@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +12,10 @@ import pytest
 import typer.main
 
 import nanny_ops
-from nanny_ops.cli.operator import ALIASES, NOUNS, advice, app
+from nanny_ops.cli.operator import ALIASES, NOUNS, advice, app, main
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
 
+Failure = Callable[..., tuple[Any, str]]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 
 
@@ -26,17 +28,35 @@ def test_version() -> None:
     assert call("--version").stdout.strip() == nanny_ops.__version__
 
 
-def test_a_typo_in_a_setting_is_one_line_and_exit_code_2() -> None:
-    done = call("serve", NANNY_PROT="1")
-    assert done.returncode == 2
-    assert done.stderr.strip() == "nanny-ops: Environment: there is no setting 'NANNY_PROT'; did you mean 'NANNY_PORT'?"
+@pytest.fixture
+def failure(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Failure:
+    """Return what runs ``main`` here, where the control plane is loaded already; it returns exit code and stderr."""
+
+    def run(*arguments: str, **environ: str) -> tuple[Any, str]:
+        for name in [name for name in os.environ if name.startswith("NANNY_")]:
+            monkeypatch.delenv(name)
+        for name, value in environ.items():
+            monkeypatch.setenv(name, value)
+        monkeypatch.setattr(sys, "argv", ["nanny-ops", *arguments])
+        monkeypatch.setattr(sys, "excepthook", sys.excepthook)  # typer replaces it
+        monkeypatch.setattr("nanny_ops.cli.serve.bind", lambda _: pytest.fail("it would listen"))
+        with pytest.raises(SystemExit) as end:
+            main()
+        return end.value.code, capsys.readouterr().err
+
+    return run
 
 
-def test_an_open_bind_is_refused() -> None:
-    done = call("serve", "--host", "0.0.0.0")
-    assert done.returncode == 2
-    assert "plain text" in done.stderr
-    assert "Traceback" not in done.stderr
+def test_a_typo_in_a_setting_is_one_line_and_exit_code_2(failure: Failure) -> None:
+    message = "nanny-ops: Environment: there is no setting 'NANNY_PROT'; did you mean 'NANNY_PORT'?\n"
+    assert failure("serve", NANNY_PROT="1") == (2, message)
+
+
+def test_an_open_bind_is_refused(failure: Failure) -> None:
+    code, message = failure("serve", "--host", "0.0.0.0")
+    assert code == 2
+    assert "plain text" in message
+    assert "Traceback" not in message
 
 
 def test_a_typo_in_a_noun_gets_a_suggestion() -> None:
@@ -45,9 +65,9 @@ def test_a_typo_in_a_noun_gets_a_suggestion() -> None:
     assert "Did you mean 'guest'?" in done.stderr
 
 
-def test_a_folder_that_cannot_be_made_is_one_line() -> None:
-    done = call("db", "upgrade", NANNY_DATA_DIR="/proc/nowhere")
-    assert (done.returncode, done.stderr) == (1, "nanny-ops: /proc/nowhere: No such file or directory.\n")
+def test_a_folder_that_cannot_be_made_is_one_line(failure: Failure) -> None:
+    message = "nanny-ops: /proc/nowhere: No such file or directory.\n"
+    assert failure("db", "upgrade", NANNY_DATA_DIR="/proc/nowhere") == (1, message)
 
 
 def test_what_comes_next_is_said_where_the_error_cannot_know_it() -> None:
