@@ -1,8 +1,9 @@
 """A Proxmox VE API that answers with what genuine ones have answered; safe to ask from many threads."""
 
-import copy
 import json
+import pickle
 import threading
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -18,11 +19,21 @@ def refused(status: int, reason: str, path: str = "somewhere") -> Exception:
     return translate(status, reason, path, "agent@pve!mon", "192.0.2.11:8006")
 
 
+@cache
+def _pickled(version: str) -> bytes:
+    return pickle.dumps(json.loads((GOLDEN / version / "api.json").read_text()))
+
+
+def _copy(value: Any) -> Any:
+    """Do what ``copy.deepcopy`` does, in a tenth of its time."""
+    return pickle.loads(pickle.dumps(value))
+
+
 class Recorded:
     """Answers by path and parameters. ``answers`` may be changed; one that is an exception is raised."""
 
     def __init__(self, version: str = "8.4") -> None:
-        recorded = json.loads((GOLDEN / version / "api.json").read_text())
+        recorded = pickle.loads(_pickled(version))
         self.answers: dict[str, Any] = {
             path: one["data"] if "data" in one else refused(*one["error"], path) for path, one in recorded.items()
         }
@@ -38,7 +49,7 @@ class Recorded:
         answer = self.answers[key] if key in self.answers else self._missing(key)
         if isinstance(answer, Exception):
             raise answer
-        return answer(key) if callable(answer) else copy.deepcopy(answer)
+        return answer(key) if callable(answer) else _copy(answer)
 
     def close(self) -> None:
         self.closed += 1

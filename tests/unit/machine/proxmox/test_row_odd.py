@@ -18,6 +18,11 @@ ODD: Any = st.recursive(
     lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(max_size=3), inner, max_size=2),
     max_leaves=4,
 )
+#: A value of each kind that ``ODD`` has, and on each side of the limits of numbers.
+EACH_KIND: list[Any] = [
+    None, True, False, 0, -1, 7, 2**63 - 1, 2**70, 0.5, 1e308, float("inf"), float("nan"),
+    "", "7", "x/\0\u00b2", "9" * 5000, [], [None, ["x"]], {}, {"": {"a": 1}},
+]  # fmt: skip
 FIELDS = sorted({name for row in Recorded().answers["cluster/resources"] for name in row if row.get("vmid")})
 PLAIN = Reader(Recorded(), now=lambda: 1_795_295_700.0).read(order()).values
 READ = sorted(path for path, answer in Recorded().answers.items() if not isinstance(answer, Exception))
@@ -31,15 +36,24 @@ def reading(api: Recorded) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("field", FIELDS)
+def test_an_odd_field_of_one_guest_leaves_the_others_as_they_are(field: str) -> None:
+    for value in EACH_KIND:
+        check_the_others(field, value)
+
+
 @settings(max_examples=50, suppress_health_check=[HealthCheck.too_slow])
-@given(value=ODD)
-def test_an_odd_field_of_one_guest_leaves_the_others_as_they_are(field: str, value: Any) -> None:
+@given(field=st.sampled_from(FIELDS), value=ODD)
+def test_any_value_leaves_the_others_as_they_are(field: str, value: Any) -> None:
+    check_the_others(field, value)
+
+
+def check_the_others(field: str, value: Any) -> None:
     api = Recorded()
     next(row for row in api.answers["cluster/resources"] if row.get("vmid") == 106)[field] = value
     told = reading(api)
     for part in ("lxc", "qemu", "usage"):
         others = [one for one in PLAIN[part] if one["vmid"] != 106]
-        assert [one for one in told[part] if one in others] == others
+        assert [one for one in told[part] if one in others] == others, value
 
 
 @pytest.mark.parametrize(
