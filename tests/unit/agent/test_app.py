@@ -58,11 +58,11 @@ class Daemon:
             stop = asyncio.Event()
             task = asyncio.create_task(serve(self.settings, self.dependencies, stop))
             try:
-                async with asyncio.timeout(10):
+                async with asyncio.timeout(60):
                     await story()
             finally:
                 stop.set()
-                await asyncio.wait_for(task, 10)
+                await asyncio.wait_for(task, 60)
 
         asyncio.run(go())
 

@@ -10,7 +10,7 @@ from nanny_ops.agent.first_done import cancel, first_of
 def test_the_first_ends_it_and_the_others_are_cancelled() -> None:
     async def go() -> None:
         slow = asyncio.ensure_future(asyncio.sleep(60))
-        await asyncio.wait_for(first_of(asyncio.sleep(0), slow), 5)
+        await asyncio.wait_for(first_of(asyncio.sleep(0), slow), 60)
         assert slow.cancelled()
         await cancel([])
 

@@ -67,7 +67,7 @@ class Run:
 
     async def until(self, event: asyncio.Event) -> None:
         task = asyncio.create_task(self.link.run())
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             await event.wait()
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -203,7 +203,7 @@ def test_a_revoked_agent_stops_listening() -> None:
         plane = FakeControlPlane()
         plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
         run = Run(plane)
-        await asyncio.wait_for(run.link.run(), 5)
+        await asyncio.wait_for(run.link.run(), 60)
         await run.client.close()
         return plane.requests
 

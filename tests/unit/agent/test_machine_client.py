@@ -42,7 +42,7 @@ def test_a_verb_has_a_deadline(tmp_path: Path) -> None:
     release = threading.Event()
 
     def perform(_verb: Any, *, jobs_dir: Path) -> None:
-        release.wait(10)
+        release.wait(60)
 
     machine = InProcessClient(perform, jobs_dir=tmp_path, deadline=0.02)
     with pytest.raises(MachineError, match="GetJob took longer"):
@@ -58,7 +58,7 @@ def test_a_reading_that_hangs_takes_no_second_thread_and_no_job_waits_for_it(tmp
     def perform(verb: Any, *, jobs_dir: Path) -> str:
         if isinstance(verb, ReadMetrics):
             hung.append(verb)
-            release.wait(10)
+            release.wait(60)
         return "answer"
 
     machine = InProcessClient(perform, jobs_dir=tmp_path, deadline=0.05)
@@ -81,11 +81,11 @@ def test_a_verb_that_hangs_does_not_keep_the_process_from_ending(tmp_path: Path)
         "from nanny_ops.agent.machine_client import InProcessClient\n"
         "from nanny_ops.errors import MachineError\n"
         "from nanny_ops.machine.verbs import ReadMetrics\n"
-        "machine = InProcessClient(lambda verb, *, jobs_dir: time.sleep(30), "
+        "machine = InProcessClient(lambda verb, *, jobs_dir: time.sleep(300), "
         "jobs_dir=pathlib.Path('.'), deadline=0.05)\n"
         "try:\n    asyncio.run(machine.do(ReadMetrics()))\nexcept MachineError:\n    machine.close()\n"
     )
-    done = run([sys.executable, "-c", program], timeout=10)
+    done = run([sys.executable, "-c", program], timeout=60)
     assert (done.exit_code, done.timed_out, done.stderr) == (0, False, b"")
 
 

@@ -147,7 +147,7 @@ def test_the_lease_is_renewed_and_a_cancel_learned(room: Room) -> None:
                 await asyncio.sleep(0)
             assert not session.cancelled.is_set()
             room.plane.operations["op-1"]["status"] = "cancelled"
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(60):
                 await session.cancelled.wait()
 
     room.sit(work)

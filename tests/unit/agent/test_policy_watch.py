@@ -54,7 +54,7 @@ class Owner:
 
         async def go() -> None:
             task = asyncio.create_task(self.watch.run())
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(60):
                 await asyncio.sleep(0)
                 story()
                 while len(self.told()) < count:

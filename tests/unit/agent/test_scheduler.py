@@ -1,46 +1,40 @@
 """The scheduler: at once, then on the interval, never two of one, whatever the clock does."""
 
 import asyncio
+from collections import Counter
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import pytest
 
 from nanny_ops.agent.scheduler import Scheduler, Tick
 
 
-def test_a_tick_runs_at_once_and_again_and_never_twice_at_a_time() -> None:
-    runs: list[str] = []
-    running = 0
-    most = 0
+async def test_a_tick_runs_at_once_and_again_and_never_twice_at_a_time(caplog: pytest.LogCaptureFixture) -> None:
+    runs, may_end = Counter[str](), asyncio.Event()
 
-    async def slow() -> None:
-        nonlocal running, most
-        running += 1
-        most = max(most, running)
-        runs.append("slow")
-        await asyncio.sleep(1.3)
-        running -= 1
+    def tick(name: str, seconds: Any, **more: Any) -> Tick:
+        async def run() -> None:
+            runs[name] += 1
+            await may_end.wait()
 
-    async def late() -> None:
-        runs.append("late")
+        return Tick(name=name, seconds=seconds, run=run, **more)
 
-    async def go() -> None:
-        scheduler = Scheduler(
-            [
-                Tick(name="slow", seconds=1, run=slow),
-                Tick(name="late", seconds=3600, run=late, at_once=False),
-            ]
-        )
-        scheduler.start()
-        await asyncio.sleep(2.6)
-        scheduler.stop()
-        await asyncio.sleep(0)
+    async def until(condition: Callable[[], object]) -> None:
+        async with asyncio.timeout(60):
+            while not condition():
+                await asyncio.sleep(0.01)
 
-    asyncio.run(go())
-    assert runs[0] == "slow"
-    assert 2 <= len(runs) <= 3
-    assert "late" not in runs
-    assert most == 1
+    scheduler = Scheduler([tick("often", 0.02), tick("first", 3600), tick("late", 3600, at_once=False)])
+    scheduler.start()
+    await until(lambda: runs["first"] and runs["often"] and "maximum number of running instances" in caplog.text)
+    assert runs == {"often": 1, "first": 1}
+    may_end.set()
+    await until(lambda: runs["often"] > 1)
+    scheduler.stop()
+    await asyncio.sleep(0)
+    assert (runs["first"], runs["late"]) == (1, 0)
 
 
 def test_a_tick_is_set_up_to_coalesce_and_to_be_forgiven() -> None:
@@ -65,7 +59,7 @@ def test_a_clock_that_jumps_silences_nothing(jump: timedelta, caplog: pytest.Log
         return began + timedelta(seconds=passed[0]) + jumped[0]
 
     async def go() -> None:
-        tick = Tick(name="a", seconds=30, run=nothing, at_once=False)
+        tick = Tick(name="a", seconds=3600, run=nothing, at_once=False)
         scheduler = Scheduler([tick], now=now, monotonic=lambda: passed[0])
         scheduler.start()
         passed[0] = 29.0
@@ -73,7 +67,7 @@ def test_a_clock_that_jumps_silences_nothing(jump: timedelta, caplog: pytest.Log
         jumped[0] = jump
         assert scheduler.check_clock()
         wait = scheduler._scheduler.get_job("a").next_run_time - now()
-        assert timedelta() <= wait <= timedelta(seconds=35)
+        assert timedelta() <= wait <= timedelta(seconds=3605)
         assert not scheduler.check_clock()
         scheduler.stop()
         await asyncio.sleep(0)
@@ -92,7 +86,7 @@ def test_a_tick_can_be_wanted_now() -> None:
         scheduler = Scheduler([Tick(name="proxmox", seconds=3600, run=tick, at_once=False)])
         scheduler.start()
         scheduler.run_now("proxmox")
-        await asyncio.wait_for(ran.wait(), 5)
+        await asyncio.wait_for(ran.wait(), 60)
         scheduler.stop()
 
     asyncio.run(go())

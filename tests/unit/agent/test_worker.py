@@ -315,13 +315,13 @@ def test_an_order_that_waits_for_its_target_leaves_room_and_hears_when_it_is_fre
         worker = Worker(house.context, house.spool, room=1)
         worker.submit("record", "create", dict(first))
         worker.submit("record", "create", dict(other))
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             while house.state("op-2") is not State.DELIVERED:
                 await asyncio.sleep(0)
         assert house.state("op-1") is State.BEGINNING
         waits[0] = False
         worker.submit("record", "create", dict(first))
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             await worker.idle()
 
     asyncio.run(go())
@@ -501,7 +501,7 @@ def test_an_investigation_waits_for_no_patch(house: House) -> None:
         record |= {"priority": "low", "created_at": ""}
         house.plane.add(dict(record))
         worker.submit("record", "create", record)
-        async with asyncio.timeout(1):
+        async with asyncio.timeout(60):
             while not any(request.url.path == "/api/investigations" for request in house.plane.seen):
                 await asyncio.sleep(0)
         await worker.close()

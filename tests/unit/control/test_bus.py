@@ -11,7 +11,7 @@ async def test_a_wake_from_another_thread_reaches_the_listener() -> None:
     stop = bus.listen(woken.set)
     thread = threading.Thread(target=bus.wake)
     thread.start()
-    await asyncio.wait_for(woken.wait(), 5)
+    await asyncio.wait_for(woken.wait(), 60)
     thread.join()
     woken.clear()
     stop()

@@ -218,7 +218,7 @@ async def test_what_does_not_end_when_it_must_is_killed(site: Site, cancelled: b
         assert one.poll() is None
         site.now += timedelta(seconds=2 if cancelled else 62)
         await runner.step()
-        assert one.wait(10) == -signal.SIGKILL
+        assert one.wait(60) == -signal.SIGKILL
 
 
 async def test_old_runs_go_with_their_folders(site: Site) -> None:

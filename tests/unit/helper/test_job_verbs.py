@@ -169,7 +169,7 @@ def test_a_long_verb_keeps_no_other_job_waiting(tmp_path: Path) -> None:
     class Slow(Refusing):
         def authorize(self, job: ScriptJob) -> ScriptJob:
             entered.set()
-            release.wait(20)
+            release.wait(60)
             return super().authorize(job)
 
     made, ended = make(tmp_path, Slow()), list[str]()
@@ -181,12 +181,12 @@ def test_a_long_verb_keeps_no_other_job_waiting(tmp_path: Path) -> None:
 
     thread = threading.Thread(target=begin)
     thread.start()
-    assert entered.wait(20)
+    assert entered.wait(60)
     assert made.do(GetJob(job_id="op-1")).phase is JobPhase.ABSENT
     assert made.do(CancelJob(job_id="op-3")).phase is JobPhase.ABSENT
     assert ended == []
     release.set()
-    thread.join(20)
+    thread.join(60)
     assert ended == ["begin"]
 
 

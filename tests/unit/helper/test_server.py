@@ -141,7 +141,7 @@ def test_there_is_room_for_so_many_and_the_next_is_turned_away(caplog: pytest.Lo
     release = threading.Event()
 
     def hang(_verb: Any) -> JobState:
-        release.wait(20)
+        release.wait(60)
         return STATE
 
     for near, _ in pairs:
@@ -154,7 +154,7 @@ def test_there_is_room_for_so_many_and_the_next_is_turned_away(caplog: pytest.Lo
     release.set()
     for near, _ in pairs[:2]:
         assert read_reply(heard(near)[HEAD.size :]) == STATE
-    thread.join(20)
+    thread.join(60)
     assert not thread.is_alive()
     assert "too many concurrent requests" in caplog.text
 

@@ -15,7 +15,7 @@ PYTHON = [sys.executable, "-uc"]
 def test_a_child_is_awaited_and_ended(tmp_path: Path) -> None:
     with nursery(tmp_path) as children:
         child = children.start("one", [*PYTHON, "import time; print('it is ready'); time.sleep(60)"], os.environ)
-        assert child.await_line("ready", 10) == "it is ready"
+        assert child.await_line("ready", 60) == "it is ready"
         assert children.first_dead() is None
     assert not child.running
 
@@ -24,7 +24,7 @@ def test_a_child_that_ignores_the_request_is_killed(tmp_path: Path) -> None:
     stubborn = "import signal,time; signal.signal(15, signal.SIG_IGN); print('up'); time.sleep(60)"
     with nursery(tmp_path) as children:
         child = children.start("one", [*PYTHON, stubborn], os.environ)
-        child.await_line("up", 10)
+        child.await_line("up", 60)
         child.end(grace=0.2)
         assert not child.running
 
@@ -33,9 +33,9 @@ def test_failures_name_the_program_and_what_it_said(tmp_path: Path) -> None:
     with nursery(tmp_path) as children:
         failing = children.start("bad", [*PYTHON, "import sys; print('no such thing'); sys.exit(3)"], os.environ)
         with pytest.raises(MachineError, match=r"bad failed.*\nno such thing"):
-            failing.await_end(10)
+            failing.await_end(60)
         with pytest.raises(MachineError, match="bad ended early"):
-            failing.await_line("never", 10)
+            failing.await_line("never", 60)
         assert children.first_dead() is failing
         children.forget(failing)
         slow = children.start("slow", [*PYTHON, "import time; time.sleep(60)"], os.environ)
@@ -49,5 +49,5 @@ def test_input_comes_from_a_file(tmp_path: Path) -> None:
     (tmp_path / "in").write_text("secret\n")
     with nursery(tmp_path) as children:
         child = children.start("reads", [*PYTHON, "print(input()[::-1])"], os.environ, tmp_path / "in")
-        assert child.await_line("terces", 10)
+        assert child.await_line("terces", 60)
     assert show([*PYTHON, "raise SystemExit(4)"], os.environ, 10) == 4

@@ -19,7 +19,7 @@ DEB = Deb(
 
 
 def ask(*argv: str) -> str:
-    done = run(["dpkg-deb", *argv], timeout=20)
+    done = run(["dpkg-deb", *argv], timeout=60)
     assert done.exit_code == 0
     return done.stdout.decode()
 

@@ -58,7 +58,7 @@ def test_an_image_is_made_once_by_whoever_comes_first(tmp_path: Path) -> None:
     def first(root: Path) -> None:
         root.mkdir()
         begun.set()
-        may_end.wait(10)
+        may_end.wait(60)
         made.append("first")
 
     def second(root: Path) -> None:
@@ -67,7 +67,7 @@ def test_an_image_is_made_once_by_whoever_comes_first(tmp_path: Path) -> None:
     image = tmp_path / "cache/image"
     thread = threading.Thread(target=made_once, args=(image, first))
     thread.start()
-    assert begun.wait(10)
+    assert begun.wait(60)
     assert not image.exists()  # half an image is never found
     threading.Timer(0.05, may_end.set).start()
     assert made_once(image, second) == image

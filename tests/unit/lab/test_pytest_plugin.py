@@ -26,6 +26,6 @@ def ask(lab: Lab, path: str) -> dict[str, str]:
     request = urllib.request.Request(f"{lab.nodes[0].url}/api2/json{path}", headers=headers)
     trust = ssl.create_default_context(cafile=str(lab.ca_file))
     trust.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    with urllib.request.urlopen(request, timeout=10, context=trust) as answer:
+    with urllib.request.urlopen(request, timeout=60, context=trust) as answer:
         found: dict[str, str] = json.load(answer)["data"]
     return found

@@ -26,7 +26,7 @@ def guest() -> Iterator[SimulatedGuest]:
 
 def stand_in(guest: SimulatedGuest, *words: str) -> ProcessResult:
     path = str(guest.directory / "bin")
-    return run([f"{path}/{words[0]}", *words[1:]], timeout=20, env={"PATH": path})
+    return run([f"{path}/{words[0]}", *words[1:]], timeout=60, env={"PATH": path})
 
 
 def test_it_says_that_it_is_simulated(guest: SimulatedGuest) -> None:

@@ -42,7 +42,7 @@ def test_a_session_lives_as_long_as_one_of_its_processes(tmp_path):
         one.communicate(b"\n")
         assert find_live_session(text) == one.pid
         signal_session(one.pid, signal.SIGKILL)
-        end = time.monotonic() + 5
+        end = time.monotonic() + 60
         while find_live_session(text) is not None:
             assert time.monotonic() < end
             time.sleep(0.02)

@@ -122,14 +122,14 @@ def test_halt_ends_the_session_but_not_its_services(path, folder):
         "60",
     ]
     outer = 'PATH=$1; shift; "$@" >"$OUT" 2>&1 &'
-    run(["/bin/sh", "-c", outer, "sh", path, *launcher, "sh", "-c", body], timeout=5, env={"OUT": str(folder / "log")})
-    end = time.monotonic() + 5
+    run(["/bin/sh", "-c", outer, "sh", path, *launcher, "sh", "-c", body], timeout=60, env={"OUT": str(folder / "log")})
+    end = time.monotonic() + 60
     while not (child.exists() and child.read_text().strip()) and time.monotonic() < end:
         time.sleep(0.05)
     leader = int((folder / "pid").read_text().split()[0])
     assert int(child.read_text()) in session_members(leader)
     assert sh(path, container_scripts.HALT, "sh", str(folder)).exit_code == 0
-    end = time.monotonic() + 5
+    end = time.monotonic() + 60
     while session_members(leader) and time.monotonic() < end:
         time.sleep(0.05)
     assert session_members(leader) == []

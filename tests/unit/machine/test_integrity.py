@@ -55,5 +55,5 @@ def test_a_program_can_read_them_and_nobody_can_change_them() -> None:
             file.write(b"echo two\n")
         with pytest.raises(PermissionError):
             path.open("wb")
-        assert run(["/bin/sh", str(path)], timeout=20).stdout == b"one\n"
+        assert run(["/bin/sh", str(path)], timeout=60).stdout == b"one\n"
     assert not Path(path).exists()

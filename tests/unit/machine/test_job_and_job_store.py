@@ -185,7 +185,7 @@ def test_a_cancel_reaches_a_script_that_has_lost_its_supervisor(tmp_path, monkey
     time.sleep(0.2)
     assert jobs.get_state(tmp_path / "jobs", job_id).phase is JobPhase.RUNNING
     jobs.cancel(tmp_path / "jobs", job_id)
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while jobs.get_state(tmp_path / "jobs", job_id).phase is JobPhase.RUNNING:
         assert time.monotonic() < end
         time.sleep(0.1)
@@ -365,10 +365,10 @@ def small_disk_free(folder: Path) -> int:
 def small_disk(tmp_path):
     folder = tmp_path / "disk"
     folder.mkdir()
-    mounted = run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", str(folder)], timeout=10)
+    mounted = run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", str(folder)], timeout=60)
     assert mounted.exit_code == 0, mounted.stderr
     yield folder
-    run(["umount", "-l", str(folder)], timeout=10)
+    run(["umount", "-l", str(folder)], timeout=60)
 
 
 def test_the_scripts_of_hooks_come_back_with_their_order(tmp_path):

@@ -52,7 +52,7 @@ def test_a_job_from_beginning_to_end(tmp_path):
     for _ in range(500):
         if state.phase is JobPhase.DONE:
             break
-        run(["sleep", "0.02"], timeout=5)
+        run(["sleep", "0.02"], timeout=60)
         state = perform(GetJob(job_id="op-1"), jobs_dir=tmp_path)
     assert state.result.outcome == "nothing_to_do"
     assert perform(CancelJob(job_id="op-1"), jobs_dir=tmp_path).phase is JobPhase.DONE

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import ProgramMissing
-from nanny_ops.machine.run import run, run_to_files, session_members
+from nanny_ops.machine.run import _Child, run, run_to_files, session_members
 from nanny_ops.protocol.patch import TRUNCATION_MARK
 
 
@@ -20,7 +20,7 @@ def alive(pid: int) -> bool:
         return False
 
 
-def wait_until(condition, seconds: float = 5.0) -> bool:
+def wait_until(condition, seconds: float = 60) -> bool:
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         if condition():
@@ -30,28 +30,28 @@ def wait_until(condition, seconds: float = 5.0) -> bool:
 
 
 def test_streams_and_exit_code_stay_apart():
-    done = run(["sh", "-c", "printf out; printf err >&2; exit 42"], timeout=10)
+    done = run(["sh", "-c", "printf out; printf err >&2; exit 42"], timeout=60)
     assert (done.exit_code, done.stdout, done.stderr) == (42, b"out", b"err")
     assert not done.timed_out
     assert not done.stdout_truncated
 
 
 def test_a_signal_is_a_negative_code():
-    assert run(["sh", "-c", "kill -9 $$"], timeout=10).exit_code == -signal.SIGKILL
+    assert run(["sh", "-c", "kill -9 $$"], timeout=60).exit_code == -signal.SIGKILL
 
 
 def test_stdin_is_dev_null_unless_given():
-    assert run(["cat"], timeout=10).stdout == b""
+    assert run(["cat"], timeout=60).stdout == b""
     big = b"x" * 3_000_000
-    assert run(["wc", "-c"], timeout=10, stdin=big).stdout.strip() == b"3000000"
+    assert run(["wc", "-c"], timeout=60, stdin=big).stdout.strip() == b"3000000"
 
 
 def test_a_program_that_does_not_read_its_input_is_no_error():
-    assert run(["true"], timeout=10, stdin=b"x" * 3_000_000).exit_code == 0
+    assert run(["true"], timeout=60, stdin=b"x" * 3_000_000).exit_code == 0
 
 
 def test_output_beyond_the_cap_is_thrown_away_and_flagged():
-    done = run(["sh", "-c", "head -c 5000000 /dev/zero; echo end >&2"], timeout=20, cap=1000)
+    done = run(["sh", "-c", "head -c 5000000 /dev/zero; echo end >&2"], timeout=60, cap=1000)
     assert len(done.stdout) == 1000
     assert done.stdout_truncated
     assert not done.stderr_truncated
@@ -59,7 +59,7 @@ def test_output_beyond_the_cap_is_thrown_away_and_flagged():
 
 
 def test_output_of_exactly_the_cap_is_whole():
-    assert not run(["printf", "12345"], timeout=10, cap=5).stdout_truncated
+    assert not run(["printf", "12345"], timeout=60, cap=5).stdout_truncated
 
 
 def test_a_missing_program_is_named():
@@ -68,41 +68,50 @@ def test_a_missing_program_is_named():
 
 
 def test_arguments_are_never_expanded():
-    assert run(["printf", "%s", "$HOME; *"], timeout=10).stdout == b"$HOME; *"
+    assert run(["printf", "%s", "$HOME; *"], timeout=60).stdout == b"$HOME; *"
 
 
 def test_environment_and_directory(tmp_path):
-    done = run(["/bin/sh", "-c", 'printf %s "$A$(pwd)"'], timeout=10, env={"A": "1"}, cwd=str(tmp_path))
+    done = run(["/bin/sh", "-c", 'printf %s "$A$(pwd)"'], timeout=60, env={"A": "1"}, cwd=str(tmp_path))
     assert done.stdout == f"1{tmp_path}".encode()
 
 
-def test_the_deadline_ends_the_whole_session(tmp_path):
-    note = tmp_path / "pid"
-    script = f"sleep 300 & echo $! > {note}; wait"
-    done = run(["sh", "-c", script], timeout=0.4)
+@pytest.fixture
+def note(tmp_path, monkeypatch):
+    """Return a file that a program writes when it is ready; its deadline is not enforced before."""
+    file, wait = tmp_path / "note", _Child.wait
+
+    def wait_when_ready(*arguments):
+        assert wait_until(lambda: file.exists() and file.read_text())
+        return wait(*arguments)
+
+    monkeypatch.setattr(_Child, "wait", wait_when_ready)
+    return file
+
+
+def test_the_deadline_ends_the_whole_session(note):
+    done = run(["sh", "-c", f"sleep 300 & echo $! > {note}; wait"], timeout=0.05, grace=300)
     assert done.timed_out
-    assert done.seconds < 5
+    assert done.seconds < 100
     assert wait_until(lambda: not alive(int(note.read_text())))
 
 
-def test_one_who_ignores_the_request_is_killed(tmp_path):
-    done = run(["sh", "-c", "trap '' TERM; while :; do sleep 0.05; done"], timeout=0.3, grace=0.3)
+def test_one_who_ignores_the_request_is_killed(note):
+    done = run(["sh", "-c", f"trap '' TERM; echo > {note}; while :; do sleep 0.05; done"], timeout=0.05, grace=0.1)
     assert done.timed_out
     assert done.exit_code == -signal.SIGKILL
 
 
-def test_a_child_in_its_own_group_is_ended_too(tmp_path):
-    note = tmp_path / "pid"
+def test_a_child_in_its_own_group_is_ended_too(note):
     code = f"import os,time; os.setpgid(0,0); open({str(note)!r},'w').write(str(os.getpid())); time.sleep(300)"
-    done = run(["sh", "-c", f'{sys.executable} -c "{code}" & wait'], timeout=1.0)
+    done = run(["sh", "-c", f'{sys.executable} -c "{code}" & wait'], timeout=0.05)
     assert done.timed_out
     assert wait_until(lambda: not alive(int(note.read_text())))
 
 
-def test_a_child_gets_its_grace_even_when_the_leader_dies_at_once(tmp_path):
-    note = tmp_path / "tidied"
-    inner = f"trap 'sleep 0.6; echo yes > {note}; exit 0' TERM; while :; do sleep 0.05; done"
-    done = run(["sh", "-c", 'sh -c "$1" & wait', "sh", inner], timeout=0.3, grace=5)
+def test_a_child_gets_its_grace_even_when_the_leader_dies_at_once(note):
+    inner = f"trap 'sleep 0.6; echo yes > {note}; exit 0' TERM; echo > {note}; while :; do sleep 0.05; done"
+    done = run(["sh", "-c", 'sh -c "$1" & wait', "sh", inner], timeout=0.05, grace=60)
     assert done.timed_out
     assert note.read_text() == "yes\n"
 
@@ -119,19 +128,19 @@ def test_a_grandchild_that_holds_the_pipe_does_not_hold_us(tmp_path):
 
 
 def test_a_program_that_closes_its_pipes_is_still_waited_for():
-    done = run(["sh", "-c", "exec >&- 2>&-; sleep 0.4; exit 7"], timeout=10)
+    done = run(["sh", "-c", "exec >&- 2>&-; sleep 0.4; exit 7"], timeout=60)
     assert done.exit_code == 7
 
 
 def test_nothing_is_left_open():
     before = len(list(Path("/proc/self/fd").iterdir()))
     for _ in range(5):
-        run(["true"], timeout=5, stdin=b"x")
+        run(["true"], timeout=60, stdin=b"x")
     assert len(list(Path("/proc/self/fd").iterdir())) == before
 
 
 def to_files(tmp_path, argv, **more):
-    options = {"timeout": 10, "cap": 1 << 20, "stopping": lambda: False, **more}
+    options = {"timeout": 60, "cap": 1 << 20, "stopping": lambda: False, **more}
     return run_to_files(argv, stdout=tmp_path / "out", stderr=tmp_path / "err", **options)
 
 

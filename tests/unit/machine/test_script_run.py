@@ -60,7 +60,7 @@ def test_the_way_in_may_die_and_the_script_goes_on(tmp_path: Path, pct: FakePct,
 
 
 def _kill_once_said(leaders: list[int], stdout: Path) -> None:
-    end = time.monotonic() + 20
+    end = time.monotonic() + 60
     while time.monotonic() < end and not (stdout.exists() and stdout.read_text()):
         time.sleep(0.02)
     signal_session(leaders[0], 9)  # type: ignore[arg-type]

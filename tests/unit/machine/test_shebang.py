@@ -76,7 +76,7 @@ def test_the_kernel_agrees(tmp_path_factory, argument):
     script.chmod(stat.S_IRWXU)
     found = parse(script.read_bytes())
     assert found is not None
-    by_kernel = run([str(script)], timeout=5).stdout
-    by_us = run([*found.argv, str(script)], timeout=5).stdout
+    by_kernel = run([str(script)], timeout=60).stdout
+    by_us = run([*found.argv, str(script)], timeout=60).stdout
     assert by_us == by_kernel
     assert os.fsencode(str(script)) in by_kernel

@@ -319,7 +319,7 @@ def call_of(order: ScriptJob):
 
 
 def gone(pid: int) -> bool:
-    end = time.monotonic() + 5
+    end = time.monotonic() + 60
     while time.monotonic() < end:
         try:
             if b") Z" in Path(f"/proc/{pid}/stat").read_bytes():

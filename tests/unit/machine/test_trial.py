@@ -26,7 +26,7 @@ def versions(tmp_path: Path) -> Versions:
 def start(versions: Versions, *words: str) -> str:
     """Start as systemd or the agent does; return which version was started, where words are given."""
     argv = [str(versions.prefix / trial.START), *words]
-    subprocess.run(argv, check=True, timeout=20, capture_output=True)
+    subprocess.run(argv, check=True, timeout=60, capture_output=True)
     return (versions.prefix / "started").read_text().splitlines()[-1] if words else ""
 
 

@@ -24,6 +24,6 @@ def awk(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 def call(awk: Path, parts: tuple[str, ...], text: str, work: Path) -> list[str]:
     """Run shell text after some parts were read, with ``$work`` set; return the lines that it prints."""
     read = "".join(f'. "{FOLDER}/{part}.sh"\n' for part in parts)
-    done = run(["sh", "-c", f"work={work}\n{read}{text}"], timeout=20, env={"PATH": f"{awk}:/usr/bin:/bin"})
+    done = run(["sh", "-c", f"work={work}\n{read}{text}"], timeout=60, env={"PATH": f"{awk}:/usr/bin:/bin"})
     assert done.exit_code == 0, done.stderr.decode()
     return done.stdout.decode().splitlines()

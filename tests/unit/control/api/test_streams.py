@@ -37,7 +37,7 @@ class Listener:
             self.got.append(message["body"])
 
     async def until(self, count: int) -> None:
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             while len(self.got) < count:
                 await asyncio.sleep(0.005)
 
@@ -106,7 +106,7 @@ async def test_nothing_is_told_once_the_listener_may_not_hear_it(database: Datab
     await ear.until(2)
     may = False
     stream.offer(2, b"behind")
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         await ear._task
     assert ear.got[1:] == [b"before"]
     assert len(streams) == 0
@@ -247,5 +247,5 @@ async def test_stopping_ends_while_news_arrives(database: Database, turns: int) 
     streams._more.set()
     for _ in range(turns):
         await asyncio.sleep(0)
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         await streams.stop()

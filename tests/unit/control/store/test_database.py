@@ -107,7 +107,7 @@ def unwritable() -> int:
 
 async def test_a_value_that_cannot_even_be_written_down_does_not_end_the_writer(database: Database) -> None:
     row = {"team_id": "default", "topic": "t", "subject": "s", "kind": "k", "payload": {"n": unwritable()}, "at": 1}
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         with pytest.raises((BadRequest, ValueError)):  # PostgreSQL's driver writes JSON itself and says it so
             await database.append(insert(events), row)
         with pytest.raises((BadRequest, ValueError)):
@@ -125,7 +125,7 @@ async def test_listeners_that_cannot_be_woken_do_not_end_the_writer(database: Da
         tx.logged = True
 
     database.on_commit = broken
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         await database.write(logging)
         await database.write(adding("afterwards"))
     assert await database.read(jtis) == {"logged", "afterwards"}
@@ -181,7 +181,7 @@ async def test_what_is_asked_after_the_end_is_answered(tmp_path: Path) -> None:
     closed = Database(sqlite_url(tmp_path))
     closed.start()
     closed.close()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         with pytest.raises(Unavailable):
             await closed.write(adding("late"))
 

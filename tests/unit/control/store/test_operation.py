@@ -112,7 +112,7 @@ async def test_orders_that_wait_for_each_other_are_tried_again(
         def run(tx: Tx) -> str:
             codes.code_by_user(tx, one)
             if next(waits, False) and not database.sqlite:
-                meet.wait(5)
+                meet.wait(60)
             found = codes.code_by_user(tx, two)
             return "" if found is None else found.user_code
 

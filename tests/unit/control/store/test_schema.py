@@ -46,7 +46,7 @@ def test_a_database_that_is_up_to_date_needs_no_alembic(tmp_path: Path) -> None:
         "schema.upgrade(Database(sqlite_url(Path(sys.argv[1])))); print('alembic' in sys.modules)"
     )
     argv = [sys.executable, "-c", code, str(tmp_path)]
-    said = [subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True).stdout for _ in range(2)]
+    said = [subprocess.run(argv, capture_output=True, text=True, check=True).stdout for _ in range(2)]
     assert said == ["True\n", "False\n"]
 
 

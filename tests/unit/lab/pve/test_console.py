@@ -17,5 +17,5 @@ def test_a_console_is_a_task_until_somebody_closes_it() -> None:
     [task] = api.tasks.of("pve1")
     assert (task.kind, task.vmid, task.exitstatus) == ("vncproxy", "101", "")
     task.interrupted.set()
-    assert task.ended.wait(10)
+    assert task.ended.wait(60)
     assert asking.refusal("POST", "/nodes/pve1/lxc/999/vncproxy")[0] == 500

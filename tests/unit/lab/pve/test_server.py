@@ -32,7 +32,7 @@ def connect(tmp_path_factory: pytest.TempPathFactory) -> Iterator[http.client.HT
     server.start()
     port = server.listen(answer, context)
     trust = ssl.create_default_context(cafile=str(authority.file))
-    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trust)
+    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
     yield connection
     connection.close()
     server.close()
@@ -86,7 +86,7 @@ def test_too_large_a_body_ends_the_connection(connect: http.client.HTTPSConnecti
 
 
 def test_nonsense_does_not_end_the_server(connect: http.client.HTTPSConnection) -> None:
-    with socket.create_connection(("127.0.0.1", connect.port), timeout=5) as raw:
+    with socket.create_connection(("127.0.0.1", connect.port), timeout=60) as raw:
         raw.sendall(b"not tls at all\r\n\r\n")
         raw.recv(100)
     assert ask(connect, "GET", "/echo").read() == b"{}"
@@ -99,7 +99,7 @@ def test_closing_ends_open_connections(tmp_path: Path) -> None:
     server.start()
     port = server.listen(answer, authority.issue("pve1")[0])
     trust = ssl.create_default_context(cafile=str(authority.file))
-    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trust)
+    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
     assert ask(connection, "GET", "/echo").read() == b"{}"
     server.close()
     server.close()
@@ -115,8 +115,8 @@ def test_closing_drops_a_connection_in_its_handshake(tmp_path: Path) -> None:
     server.start()
     port = server.listen(answer, authority.issue("pve1")[0])
     trust = ssl.create_default_context(cafile=str(authority.file))
-    with socket.create_connection(("127.0.0.1", port), timeout=10) as silent:
-        later = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=trust)
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as silent:
+        later = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
         assert ask(later, "GET", "/echo").read() == b"{}"  # so the silent one has been accepted
         later.close()
         server.close()

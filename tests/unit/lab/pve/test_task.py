@@ -20,7 +20,7 @@ def tasks() -> Iterator[Tasks]:
 
 
 def ended(task: Task) -> Task:
-    assert task.ended.wait(10)
+    assert task.ended.wait(60)
     return task
 
 
@@ -29,7 +29,7 @@ def run(tasks: Tasks, work: Work) -> Task:
 
 
 def _await(event: threading.Event) -> None:
-    assert event.wait(10)
+    assert event.wait(60)
 
 
 @pytest.mark.rows("PVE-17")

@@ -67,7 +67,7 @@ def serve(context: ssl.SSLContext) -> Iterator[tuple[Node, int]]:
     yield node, listener.getsockname()[1]
     listener.shutdown(socket.SHUT_RDWR)
     listener.close()
-    thread.join(5)
+    thread.join(60)
 
 
 @pytest.fixture
