@@ -67,6 +67,7 @@ async def test_head_answers_as_get_does_without_a_body(
     app = create_app(Settings(data_dir=tmp_path))
     await asyncio.to_thread(prepare, app.state.control.database)
     app.state.control.phase = "ready"
+    app.openapi_schema = {"openapi": "3.1.0"}  # the real document takes seconds; test_start_page.py fetches it
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
         head = await client.head(path)
         got = await client.get(path) if status < 405 else head

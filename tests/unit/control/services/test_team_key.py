@@ -65,7 +65,7 @@ def test_the_first_team_keeps_the_key_that_is_set(site: Database, now: datetime,
     assert site.write_now(lambda tx: team_key.private(tx, store.DEFAULT, UNSET, now)) == ""
     for kind, phrase in (("ed25519", ""), ("rsa", ""), ("ecdsa", "a pass phrase")):
         file = tmp_path / kind
-        keygen("-q", "-t", kind, "-N", phrase, "-f", file)
+        keygen("-q", "-t", kind, "-b", "2048" if kind == "rsa" else "256", "-N", phrase, "-f", file)
         given = Settings(playbook_ssh_key_file=file)
         told = shown(given)
         assert told is not None

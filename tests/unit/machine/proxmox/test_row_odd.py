@@ -1,6 +1,8 @@
 """Whatever type a field of Proxmox VE's answers has, only what it belongs to is unknown, and the report is taken."""
 
 import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import Executor, Future
 from typing import Any
 
 import pytest
@@ -8,6 +10,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pydantic import TypeAdapter
 
+from nanny_ops.machine.proxmox import transport
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.protocol.inventory import InventoryReport
 from tests.fakes.proxmox import Recorded, order
@@ -26,6 +29,25 @@ EACH_KIND: list[Any] = [
 FIELDS = sorted({name for row in Recorded().answers["cluster/resources"] for name in row if row.get("vmid")})
 PLAIN = Reader(Recorded(), now=lambda: 1_795_295_700.0).read(order()).values
 READ = sorted(path for path, answer in Recorded().answers.items() if not isinstance(answer, Exception))
+
+
+class Inline(Executor):
+    """Runs calls at once: for recorded answers, starting threads is half the cost of a reading."""
+
+    def submit(self, call: Callable[[], Any]) -> Future[Any]:
+        future = Future[Any]()
+        try:
+            future.set_result(call())
+        except Exception as error:  # noqa: BLE001  as a thread of the pool does
+            future.set_exception(error)
+        return future
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _without_threads() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(transport, "ThreadPoolExecutor", lambda *_: Inline())
+        yield
 
 
 def reading(api: Recorded) -> dict[str, Any]:
