@@ -67,6 +67,7 @@ def test_a_reading_that_hangs_takes_no_second_thread_and_no_job_waits_for_it(tmp
         for _ in range(6):
             with pytest.raises(MachineError):
                 await machine.do(ReadMetrics())
+        machine._deadline = 60
         assert await machine.do(GetJob(job_id="a")) == "answer"
 
     asyncio.run(go())

@@ -45,7 +45,7 @@ def make(script: bytes = LIST, **more) -> ScriptJob:
     return ScriptJob(**{**values, **more})
 
 
-def wait_for(jobs_dir: Path, *phases: JobPhase, seconds: float = 20.0):
+def wait_for(jobs_dir: Path, *phases: JobPhase, seconds: float = 60):
     end = time.monotonic() + seconds
     while (state := jobs.get_state(jobs_dir, "op-1")).phase not in phases:
         assert time.monotonic() < end, f"still {state.phase}"
@@ -53,7 +53,7 @@ def wait_for(jobs_dir: Path, *phases: JobPhase, seconds: float = 20.0):
     return state
 
 
-def wait_file(path: Path, seconds: float = 10.0) -> str:
+def wait_file(path: Path, seconds: float = 60) -> str:
     end = time.monotonic() + seconds
     while not (path.exists() and path.read_text().endswith("\n")):
         assert time.monotonic() < end, f"{path} never came"

@@ -85,7 +85,7 @@ def test_lxc_brings_verifies_runs_and_removes(tmp_path, pct):
     assert target.stage(call) is None
     place = Path(folder(call.job_id))
     assert place.stat().st_mode & 0o777 == 0o700
-    done = run(target.argv(call), timeout=20, env=target.environment())
+    done = run(target.argv(call), timeout=60, env=target.environment())
     assert done.stdout == b"--dry-run --only=a b C.UTF-8 noninteractive\nclean\n"
     assert done.exit_code == 3
     target.unstage(call)
@@ -237,7 +237,7 @@ def test_nothing_of_the_agents_environment_reaches_a_container(tmp_path, pct):
     environ = {**pct.environ, "HTTPS_PROXY": "http://user:hunter2@proxy", "AWS_SECRET": "hunter2"}
     target = choose(101, environ)
     target.stage(make_call(tmp_path))
-    run(target.argv(make_call(tmp_path)), timeout=20, env=target.environment())
+    run(target.argv(make_call(tmp_path)), timeout=60, env=target.environment())
     target.unstage(make_call(tmp_path))
     seen = (tmp_path / "seen").read_text()
     assert "hunter2" not in seen

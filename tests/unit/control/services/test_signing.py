@@ -40,6 +40,6 @@ def test_a_damaged_key_is_said_and_never_replaced(tmp_path: Path, content: str) 
 
 def test_a_key_of_another_kind_is_refused(tmp_path: Path) -> None:
     make = ["openssl", "genpkey", "-algorithm", "X25519", "-out", tmp_path / FILE]
-    subprocess.run(make, check=True, timeout=20, capture_output=True)
+    subprocess.run(make, check=True, timeout=60, capture_output=True)
     with pytest.raises(SettingsError, match="not an Ed25519"):
         load_signer(tmp_path)

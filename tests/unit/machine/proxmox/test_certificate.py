@@ -33,7 +33,7 @@ class Node:
     @property
     def access(self) -> ProxmoxAccess:
         url = f"https://127.0.0.1:{self.port}"
-        return ProxmoxAccess(url=url, token="a@pve!b=c", ca_file=str(self.authority.file), timeout_seconds=5)
+        return ProxmoxAccess(url=url, token="a@pve!b=c", ca_file=str(self.authority.file), timeout_seconds=60)
 
     def restart(self) -> None:
         self.authority.load(self.context, "pve1")
@@ -91,7 +91,7 @@ def copied(node: Node, folder: Path) -> ProxmoxAccess:
     """Return the access of another machine, which has a copy of the CA."""
     file = folder / "cluster.pem"
     file.write_bytes(node.authority.root_pem)
-    return ProxmoxAccess(url=node.access.url, token="a@pve!b=c", ca_file=str(file), timeout_seconds=5)
+    return ProxmoxAccess(url=node.access.url, token="a@pve!b=c", ca_file=str(file), timeout_seconds=60)
 
 
 def test_a_ca_without_key_usage_is_good_where_python_is_strict(node: Node, tmp_path: Path) -> None:

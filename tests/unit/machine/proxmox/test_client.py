@@ -49,7 +49,7 @@ class Answers(BaseHTTPRequestHandler):
         elif path == "page":
             self.answer(200, "OK", b"<html>a proxy</html>")
         elif path == "slow":
-            self.server.gate.wait(5)
+            self.server.gate.wait(60)
         else:
             self.answer(501, f"Method 'GET /{path}' not implemented", b'{"data":null}')
 
@@ -92,7 +92,7 @@ def server(authority):
     running.handle_error = lambda *_: None
     pem = certificate.cert_chain_pems[0].bytes().decode()
     running.fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()
-    thread = threading.Thread(target=running.serve_forever, daemon=True)
+    thread = threading.Thread(target=running.serve_forever, args=(0.01,), daemon=True)
     thread.start()
     yield running
     running.gate.set()

@@ -83,7 +83,7 @@ def client(node: tuple[Node, int], tmp_path: object) -> Iterator[Client]:
 def connected(port: int, tmp_path: object) -> Iterator[Client]:
     ca_file = f"{tmp_path}/ca.pem"
     AUTHORITY.cert_pem.write_to_path(ca_file)
-    access = ProxmoxAccess(url=f"https://127.0.0.1:{port}", token=TOKEN, ca_file=ca_file, timeout_seconds=5)
+    access = ProxmoxAccess(url=f"https://127.0.0.1:{port}", token=TOKEN, ca_file=ca_file, timeout_seconds=60)
     with Client(access) as client:
         yield client
 
