@@ -15,11 +15,14 @@ from nanny_ops.protocol.operation import OPEN
 from tests.e2e.site import Post, Site, until
 
 RUNS = "var/log/runs"
+#: The script does not end while this file exists.
+GATE = "var/log/gate"
 #: Bytes that the script prints: so much that an upload can be struck in its middle.
 PRINTED = 300_000
 SCRIPT = f"""#!/bin/sh
 echo "begin $1" >>/{RUNS}
 sleep 2
+while [ -e /{GATE} ]; do sleep 0.1; done
 head -c {PRINTED} /dev/zero | tr '\\0' x
 echo
 echo "end $1" >>/{RUNS}
@@ -27,6 +30,8 @@ printf '[{{"name":"proof-%s","version":"2","old_version":"1","action":"upgrade"}
 """
 #: Seconds for one operation to reach its end, restarts and waits of both sides included.
 PATIENCE = 120
+#: How often a kill is tried that a busy machine may delay beyond its moment.
+ATTEMPTS = 5
 
 
 @dataclass(frozen=True)
@@ -64,22 +69,30 @@ class Scene:
 
 def agent_killed_before(scene: Scene) -> dict[str, Any]:
     """Kill the agent between the order and the beginning of its script."""
-    operation = scene.order()
-    scene.wait(0.2)
-    scene.post.agent.kill()
-    assert scene.runs() == [], "the agent was killed too late"
-    scene.wait(1)
-    scene.post.agent.start()
-    return operation
+    for _ in range(ATTEMPTS):
+        operation = scene.order()
+        scene.wait(0.2)
+        scene.post.agent.kill()
+        in_time = scene.runs() == []
+        scene.wait(1)
+        scene.post.agent.start()
+        if in_time:
+            return operation
+        scene.site.wait_for(operation, deadline=PATIENCE)
+        assert scene.runs() == ["begin", "end"]
+        (scene.site.container(scene.post.vmid).rootfs / RUNS).unlink()
+    raise AssertionError("the agent was always killed too late")
 
 
 def agent_killed_during(scene: Scene) -> dict[str, Any]:
     """Kill the agent while the script runs; it comes back before or after the script's end."""
+    gate = scene.site.container(scene.post.vmid).rootfs / GATE
+    gate.touch()
     operation = scene.order()
     scene.until_it("begin")
     scene.wait(1)
     scene.post.agent.kill()
-    assert scene.runs() == ["begin"], "the agent was killed too late"
+    gate.unlink()
     scene.wait(2.5)
     scene.post.agent.start()
     return operation

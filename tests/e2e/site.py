@@ -188,7 +188,7 @@ class Site:
         assert answer.status_code == 200, answer.text
 
 
-def until(true: Callable[[], object], what: str, deadline: float = 30.0) -> None:
+def until(true: Callable[[], object], what: str, deadline: float = END) -> None:
     """Wait until something holds, asked every tenth of a second; ``what`` names it in the message of a failure."""
     ends = time.monotonic() + deadline
     while not true():

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import pwd
+import select
 import socket
 import subprocess
 import sys
@@ -246,11 +247,11 @@ def test_what_is_no_verb_is_refused_and_logged(helper: Helper, raw: bytes, word:
 
 def test_who_sends_slowly_holds_up_nobody(helper: Helper) -> None:
     with contextlib.ExitStack() as open_:
-        for _ in range(8):
-            open_.enter_context(helper.connect()).sendall(b"\0")
-        began = time.monotonic()
+        slow = [open_.enter_context(helper.connect()) for _ in range(8)]
+        for connection in slow:
+            connection.sendall(b"\0")
         assert helper.ask(GetJob(job_id="a")).phase is JobPhase.ABSENT
-        assert time.monotonic() - began < 8, "the others are given ten seconds"
+        assert select.select(slow, [], [], 0)[0] == [], "the answer came only when the others were refused"
 
 
 def test_a_job_is_not_begun_again_when_it_is_over(helper: Helper, tmp_path: Path) -> None:

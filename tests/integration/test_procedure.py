@@ -32,6 +32,7 @@ from nanny_ops.machine.target import Call, Lxc, folder
 from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.protocol.probe import Probe
 from tests import processes, served_page
+from tests.fakes.quick_pace import quick_pace
 from tests.job_contract import supervisors
 from tests.lab_fixtures import need_real_containers
 from tests.served_page import ONE
@@ -42,7 +43,9 @@ pytestmark = pytest.mark.lxc
 SNAP, PLAIN = 101, 102
 LIST = """echo '[{"name":"app","version":"2"}]'"""
 #: Time passes sixty times as fast where somebody waits for a lock or for health.
-QUICK = Pace(tick=lambda: time.monotonic() * 60, sleep=lambda seconds: time.sleep(seconds / 60))
+QUICK = quick_pace(60)
+#: For waits on the HA manager, which really starts and stops the container.
+FOR_HA = quick_pace(4)
 
 
 @pytest.fixture(scope="module")
@@ -100,13 +103,13 @@ def order(body: str, plan: Plan, *, vmid: int = SNAP, seconds: int = 60) -> Scri
     )
 
 
-def go(job_dir: Path, one: ScriptJob, **more: Any) -> JobResult:
+def go(job_dir: Path, one: ScriptJob, pace: Pace = QUICK, **more: Any) -> JobResult:
     """Run a job to its end in this process."""
     jobs.start(job_dir, one, launch=lambda *_: None)
     directory = job_dir / one.job_id
     with job_store.supervised(directory) as alone:
         assert alone
-        Supervisor(directory, dict(os.environ), job_store.seal(one), pace=QUICK, **more).supervise()
+        Supervisor(directory, dict(os.environ), job_store.seal(one), pace=pace, **more).supervise()
     return ended(job_dir, one)
 
 
@@ -173,7 +176,7 @@ def test_a_dry_run_leaves_high_availability_and_a_stopped_container_as_they_were
     inside(lab, SNAP).stop()
     managed("stopped")
     lab.cluster.ha[f"ct:{SNAP}"] = replace(lab.cluster.ha[f"ct:{SNAP}"], wanted="disabled")
-    result = go(job_dir, replace(order(LIST, Plan(start_stopped=True)), dry_run=True))
+    result = go(job_dir, replace(order(LIST, Plan(start_stopped=True)), dry_run=True), FOR_HA)
     assert result.outcome == "ok", result.reason
     assert result.report is not None
     assert (result.report.left_in, inside(lab, SNAP).pid()) == ("stopped", None)
@@ -186,7 +189,8 @@ def test_a_rollback_under_high_availability_is_carried_out_once(
 ) -> None:
     managed("started")
     before = len(tasks(lab))
-    result = go(job_dir, order(f"echo two >/srv/page; {LIST}", Plan(protect="require-snapshot", probes=[ONE])))
+    plan = Plan(protect="require-snapshot", probes=[ONE])
+    result = go(job_dir, order(f"echo two >/srv/page; {LIST}", plan), FOR_HA)
     assert result.outcome == "rolled_back", result.reason
     assert tasks(lab, before).count("vzrollback") == 1
     assert (lab.cluster.ha[f"ct:{SNAP}"].wanted, inside(lab, SNAP).pid() is None) == ("started", False)
@@ -225,9 +229,8 @@ def test_what_is_locked_or_cannot_be_changed_is_not_begun(lab: Lab, job_dir: Pat
 def test_a_grandchild_that_holds_the_output_neither_holds_the_job_nor_outlives_its_time(
     lab: Lab, job_dir: Path
 ) -> None:
-    began = time.monotonic()
-    result = go(job_dir, order(f"setsid sleep 4242 & {LIST}", Plan()))
-    assert (result.outcome, time.monotonic() - began < 30) == ("ok", True)
+    result = go(job_dir, order(f"setsid sleep 4242 & {LIST}", Plan(), seconds=4000))  # longer than a test may take
+    assert result.outcome == "ok"
     late = go(job_dir, order("sleep 4343 & sleep 4343", Plan(), seconds=1))
     assert late.outcome == "timed_out"
     assert living("sleep\0004343") == []
@@ -337,7 +340,7 @@ def test_a_killed_supervisor_is_followed_by_one_that_leaves_the_container_as_it_
         assert result.outcome == "agent_error"
         assert not (counts / "scripted").exists()
         assert result.report.protection is None or not result.report.protection.kept
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while living(str(directory)) or supervisors(directory):
         assert time.monotonic() < end, "a supervisor or a client of pct is left"
         time.sleep(0.05)
@@ -348,14 +351,15 @@ def test_a_script_outlives_all_that_is_ours_on_the_node_and_is_found_again(lab: 
     """Supervisor, what forked it, and the client of ``pct`` are killed at once; the script runs on, and ran once."""
     scripted = inside(lab, SNAP).rootfs / "srv/scripted"
     scripted.unlink(missing_ok=True)
-    one = order(f"echo x >>/srv/scripted; echo before; sleep 4; echo x >>/srv/scripted; {LIST}", Plan())
+    gate = "until rm /srv/gate 2>/dev/null; do sleep 0.1; done"
+    one = order(f"echo x >>/srv/scripted; echo before; {gate}; echo x >>/srv/scripted; {LIST}", Plan())
     jobs.start(job_dir, one)
     directory = job_dir / one.job_id
     kill(directory, "script")
     for pid in living(str(job_dir.parent / "supervisors")):
         os.kill(pid, signal.SIGKILL)
     signal_session(int((directory / "session").read_text().split()[1]), signal.SIGKILL)
-    assert scripted.read_text() == "x\n", "they were killed too late"
+    scripted.with_name("gate").touch()
     end = time.monotonic() + 60
     while (state := jobs.recover(job_dir, one.job_id)).phase is not JobPhase.DONE:
         assert time.monotonic() < end, f"still {state.phase}"

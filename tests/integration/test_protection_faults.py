@@ -23,10 +23,11 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import power, snapshot
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.power import Guest
-from nanny_ops.machine.proxmox.task import Pace, Upid, follow
+from nanny_ops.machine.proxmox.task import Upid, follow
 from nanny_ops.machine.verbs import ProxmoxAccess
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.guest_node import GuestNode
+from tests.fakes.quick_pace import quick_pace
 from tests.unit.machine.procedure.stage import Play
 
 pytestmark = pytest.mark.timeout(240)
@@ -34,7 +35,7 @@ pytestmark = pytest.mark.timeout(240)
 #: A container on a storage with snapshots, one on a directory, and a virtual machine.
 SNAP, PLAIN, MACHINE = 104, 101, 201
 #: Time passes sixty times as fast where somebody waits for a lock or a task.
-QUICK = Pace(tick=lambda: time.monotonic() * 60, sleep=lambda seconds: time.sleep(seconds / 60))
+QUICK = quick_pace(60)
 STATUS = ".*/tasks/UPID[^/]*snapshot[^/]*/status"
 Cause = Callable[[Lab], object]
 

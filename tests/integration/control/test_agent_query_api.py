@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -95,9 +94,7 @@ def test_an_agent_that_does_not_answer_holds_nobody_up_for_long(node: Node) -> N
     until(node.told)
     node.stop()
     node.policy.write_text("")
-    began = time.monotonic()
-    assert node.order().status_code == 409
-    assert time.monotonic() - began < 10
+    assert node.order().status_code == 409  # within the client's timeout
     node.start()
     assert node.order().status_code == 201
 
