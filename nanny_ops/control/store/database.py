@@ -7,6 +7,7 @@ the commit that contains its write.
 
 import asyncio
 import json
+import os
 import queue
 import secrets
 import threading
@@ -42,9 +43,9 @@ T = TypeVar("T")
 log = structlog.get_logger()
 #: Maximum writes per commit; bounds the time that a caller waits for others.
 GROUP = 512
-#: The PostgreSQL channel for commits that logged events, and the id by which this process recognizes and ignores its
-#: own notifications.
-CHANNEL, PROCESS = "nanny_ops_events", str(secrets.randbits(31))
+#: The PostgreSQL channel for commits that logged events.
+CHANNEL = "nanny_ops_events"
+_SEED = secrets.randbits(31)
 #: Seconds until a listener sees that the database was closed, and until one that lost its connection makes a new one.
 LISTEN_ROUND, LISTEN_RETRY = 1.0, 2.0
 #: Seconds that the start waits for the first attempt to listen.
@@ -60,6 +61,11 @@ CONFLICT_CODES, TRIES = frozenset({"40P01", "40001"}), 3
 CLOSED = "The control plane is shutting down."
 #: Savepoints for single writes of a commit; plain SQL, since an object for each costs more than the statement.
 _SAVEPOINT, _RELEASE, _ROLLBACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
+
+
+def sender_id() -> str:
+    """Return the number by which this process recognizes and ignores its own notifications; a fork has another."""
+    return str(_SEED ^ os.getpid())
 
 
 @dataclass
@@ -200,7 +206,7 @@ class Database:
             self._listen_attempted.set()
             while not self._closed:
                 notices = driver.notifies(timeout=LISTEN_ROUND, stop_after=1)
-                if {notice.payload for notice in notices} - {PROCESS}:
+                if {notice.payload for notice in notices} - {sender_id()}:
                     self._wake()
 
     def _wake(self) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, text, update
 
-from nanny_ops.control.store.database import CHANNEL, PROCESS, Tx, oldest
+from nanny_ops.control.store.database import CHANNEL, Tx, oldest, sender_id
 from nanny_ops.control.store.patch_tables import order_events
 from nanny_ops.control.store.tables import events, operations
 
@@ -138,14 +138,14 @@ def _last_output(tx: Tx, order: Order, stream: str) -> tuple[int, int, int | Non
 def _begin(tx: Tx) -> None:
     """Wake listeners after the commit, also in other control planes of the same database."""
     if not tx.logged and tx.connection.dialect.name == "postgresql":
-        tx.connection.execute(_BEGIN, {"lock": LOG_LOCK, "channel": CHANNEL, "process": PROCESS})
+        tx.connection.execute(_BEGIN, {"lock": LOG_LOCK, "channel": CHANNEL, "process": sender_id()})
     tx.logged = True
 
 
 def notify_others(tx: Tx) -> None:
     """Wake listeners in other control planes of the same database after the commit, without logging an event."""
     if tx.connection.dialect.name == "postgresql":
-        tx.connection.execute(_NOTIFY, {"channel": CHANNEL, "process": PROCESS})
+        tx.connection.execute(_NOTIFY, {"channel": CHANNEL, "process": sender_id()})
 
 
 def after(
