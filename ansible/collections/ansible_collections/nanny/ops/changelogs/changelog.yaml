@@ -6,55 +6,55 @@ releases:
     fragments:
     - first.yml
     modules:
-    - description: End the trust in an agent, or the rest of its node
+    - description: Revoke an agent, resume its node, or move it to another team
       name: agent
       namespace: ''
-    - description: Tell which agents there are and how they are
+    - description: List agents and their status
       name: agent_info
       namespace: ''
-    - description: Make or end tokens with which machines enrol
+    - description: Create or revoke enrolment tokens
       name: enrollment_token
       namespace: ''
-    - description: Tell which tokens with which machines enrol there are
+    - description: List enrolment tokens
       name: enrollment_token_info
       namespace: ''
-    - description: Do once what an event asks for
+    - description: Handle an event only once
       name: once
       namespace: ''
     - description: Patch or reboot a host or a guest
       name: operation
       namespace: ''
-    - description: Tell of patches and reboots
+    - description: List patches and reboots
       name: operation_info
       namespace: ''
-    - description: Hold packages back, or end that
+    - description: Hold packages back, or release them
       name: package_exception
       namespace: ''
-    - description: Tell which packages are held back
+    - description: List held packages
       name: package_exception_info
       namespace: ''
     - description: Patch a target that has no agent
       name: patch
       namespace: ''
-    - description: Give an agent access to Proxmox VE, and no more than it needs
+    - description: Give an agent least-privilege access to Proxmox VE
       name: proxmox_access
       namespace: ''
     - description: Add patch scripts and sign them
       name: script
       namespace: ''
-    - description: Tell which patch scripts there are
+    - description: List patch scripts
       name: script_info
       namespace: ''
-    - description: Make or end tokens of automation and of agents
+    - description: Create or revoke API tokens and agent tokens
       name: token
       namespace: ''
-    - description: Tell which tokens of automation and of agents there are
+    - description: List API tokens and agent tokens
       name: token_info
       namespace: ''
-    - description: Make, change or remove people's accounts
+    - description: Manage user accounts
       name: user
       namespace: ''
-    - description: Tell which people's accounts there are
+    - description: List user accounts
       name: user_info
       namespace: ''
     objects:
@@ -116,10 +116,10 @@ releases:
     - description: List patch schedules
       name: schedule_info
       namespace: ''
-    - description: Make, rename, fill or remove teams
+    - description: Manage teams and their members
       name: team
       namespace: ''
-    - description: Tell which teams there are, and who is in them
+    - description: List teams and their members
       name: team_info
       namespace: ''
     - description: Manage patch windows
