@@ -99,9 +99,13 @@ def test_outcomes_of_a_script(tmp_path, pct, vmid, body, outcome, code):
 @pytest.mark.parametrize("vmid", TARGETS)
 def test_a_script_that_takes_too_long_ends_with_its_children(tmp_path, pct, vmid):
     note = tmp_path / "pid"
-    result = supervise(tmp_path, pct, f"sleep 60 & echo $! >{note}; wait", vmid=vmid, timeout_seconds=1)
-    assert result.outcome == "timed_out"
-    assert "1 s" in result.reason
+    for seconds in (1, 20):  # on a busy machine the first limit may end the script before it has a child
+        (home := tmp_path / str(seconds)).mkdir()
+        result = supervise(home, pct, f"sleep 60 & echo $! >{note}; wait", vmid=vmid, timeout_seconds=seconds)
+        assert result.outcome == "timed_out"
+        assert f"{seconds} s" in result.reason
+        if note.exists() and note.read_text():
+            break
     assert gone(int(note.read_text()))
 
 

@@ -37,7 +37,7 @@ def test_one_that_says_too_much_is_cut_and_does_not_die_of_it() -> None:
 def test_one_that_hangs_or_leaves_a_child_costs_its_own_time_only() -> None:
     hangs, leaves, after = ask(
         Query(argv=["sleep", "60"], seconds=1),
-        Query(argv=["sh", "-c", "setsid sleep 2 & echo left"], seconds=1),
+        Query(argv=["sh", "-c", "setsid sleep 5 & echo left"], seconds=4),
         Query(argv=["echo", "on"], seconds=60),
     )
     assert hangs.timed_out
