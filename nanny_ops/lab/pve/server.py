@@ -5,7 +5,6 @@ import ssl
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 import h11
@@ -126,11 +125,12 @@ class Server:
             if not connection.is_closing():  # closed twice, a TLS transport cannot be aborted
                 writer.close()
             try:
-                with suppress(OSError, TimeoutError):
-                    async with asyncio.timeout(1):
-                        await writer.wait_closed()
-            except asyncio.CancelledError:
-                connection.abort()
+                async with asyncio.timeout(1):
+                    await writer.wait_closed()
+            except (asyncio.CancelledError, TimeoutError):
+                connection.abort()  # else it waits for the peer's TLS shutdown, possibly beyond the end of the loop
+            except OSError:
+                pass  # the peer has cut it
 
     async def _handle_connection(
         self, answer: Answer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter

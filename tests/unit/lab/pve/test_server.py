@@ -1,5 +1,6 @@
 """The HTTPS server: reason phrases, kept connections, and what it does with nonsense."""
 
+import gc
 import http.client
 import socket
 import ssl
@@ -121,3 +122,21 @@ def test_closing_drops_a_connection_in_its_handshake(tmp_path: Path) -> None:
         later.close()
         server.close()
         assert silent.recv(1) == b""
+
+
+def test_a_peer_that_ignores_the_tls_shutdown_leaves_no_socket(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    authority.write()
+    server = Server()
+    server.start()
+    port = server.listen(answer, authority.issue("pve1")[0])
+    trust = ssl.create_default_context(cafile=str(authority.file))
+    plain = socket.create_connection(("127.0.0.1", port), timeout=60)
+    with trust.wrap_socket(plain, server_hostname="127.0.0.1") as peer:
+        peer.sendall(b"GET /x HTTP/1.1\r\nHost: pve1\r\n\r\n")
+        while peer.recv(4096):  # until the server's close_notify
+            pass
+        time.sleep(1.5)  # the server waits a second for the peer's
+        server.close()
+        del server
+        gc.collect()  # a socket that is still open warns, which fails the test
