@@ -12,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.order import Key, Route, add_routes, list_orders, place_order
 from nanny_ops.control.api.page import Listed, Paging
-from nanny_ops.control.api.problem import FLAT, from_validation
+from nanny_ops.control.api.problem import FLAT, from_error
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsAnyone, AsPerson, Control
 from nanny_ops.control.services import investigation as service
@@ -183,4 +183,4 @@ def _validate(adapter: TypeAdapter[T], body: dict[str, Any]) -> T:
     try:
         return adapter.validate_python(body)
     except ValidationError as error:
-        raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+        raise from_error(error) from None

@@ -12,6 +12,7 @@ from fastapi import APIRouter, FastAPI, Request
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
+from pydantic import ValidationError
 from starlette.exceptions import HTTPException
 from starlette.types import Scope
 
@@ -144,6 +145,11 @@ async def _invalid(request: Request, error: Exception) -> JSONResponse:
     if error.body and isinstance(error.body, bytes):  # FastAPI parses only what is declared as JSON
         return render(request, ValidationFailed(NOT_JSON, field="body"))
     return render(request, from_validation(_without_kind(list(error.errors()), error.body)))
+
+
+def from_error(error: ValidationError) -> BadRequest:
+    """Turn pydantic's error into the API's, without its links and context objects."""
+    return from_validation(list(error.errors(include_url=False, include_context=False)))
 
 
 def from_validation(errors: list[Any]) -> BadRequest:

@@ -9,7 +9,7 @@ from pydantic.dataclasses import dataclass as checked
 from pydantic_core import from_json
 from starlette.types import Receive
 
-from nanny_ops.control.api.problem import from_validation
+from nanny_ops.control.api.problem import from_error
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 T = TypeVar("T")
@@ -35,7 +35,7 @@ class Record(Generic[T]):
             found = self._adapter.validate_json(raw, strict=self._strict)
         except ValidationError as error:
             refuse_actions(raw)
-            raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+            raise from_error(error) from None
         if b'"action"' in raw:
             refuse_actions(raw)
         if b"NaN" in raw or b"Infinity" in raw:
@@ -101,7 +101,7 @@ def validated(adapter: TypeAdapter[T], raw: bytes) -> T:
     try:
         return adapter.validate_json(raw)
     except ValidationError as error:
-        raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+        raise from_error(error) from None
 
 
 def refuse_actions(raw: bytes) -> None:

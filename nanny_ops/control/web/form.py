@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from pydantic import TypeAdapter, ValidationError
 from starlette.datastructures import FormData
 
-from nanny_ops.control.api.problem import from_validation
+from nanny_ops.control.api.problem import from_error
 from nanny_ops.errors import NannyError
 
 T = TypeVar("T")
@@ -21,7 +21,7 @@ def parse(record: type[T], values: Mapping[str, Any]) -> T:
     try:
         parsed: T = _adapter(kind).validate_python(values)
     except ValidationError as error:
-        raise from_validation(list(error.errors(include_url=False, include_context=False))) from None
+        raise from_error(error) from None
     return parsed
 
 
