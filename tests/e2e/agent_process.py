@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.lab.lab import Lab, LabNode
+from tests import processes
 from tests.job_contract import supervisors
 
 #: What the machine's owner allows unless a test says otherwise.
@@ -159,14 +160,8 @@ class AgentProcess:
 
 def processes_naming(text: str) -> list[int]:
     """Return the processes other than this one whose command line or environment names ``text``."""
-    found = []
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit() and int(entry.name) != os.getpid():
-            with contextlib.suppress(OSError):
-                said = (entry / "cmdline").read_bytes() + (entry / "environ").read_bytes()
-                if text.encode() in said:
-                    found.append(int(entry.name))
-    return sorted(found)
+    files = [*processes.contents("cmdline").items(), *processes.contents("environ").items()]
+    return sorted({pid for pid, content in files if text.encode() in content} - {os.getpid()})
 
 
 def keepers(directory: Path) -> list[int]:

@@ -91,21 +91,11 @@ def _image(suite: str) -> Path:
 @pytest.fixture(params=list(RELEASES) if is_full() else ["bookworm"])
 def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
     """Debian 12, and in ``./run test full`` each Debian."""
-    yield from _laid(request.param, tmp_path)
-
-
-@pytest.fixture(params=list(RELEASES))
-def each_root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
-    """Each Debian, in every run."""
-    yield from _laid(request.param, tmp_path)
-
-
-def _laid(suite: str, tmp_path: Path) -> Iterator[Root]:
     need_real_containers()
     place = tmp_path / "root"
-    lay_image(_image(suite), place)
+    lay_image(_image(request.param), place)
     try:
-        one = Root(place, RELEASES[suite])
+        one = Root(place, RELEASES[request.param])
         (place / "root/apt.sh").write_bytes(assembled("apt.sh"))
         (place / "busybox").write_bytes(Path("/usr/bin/busybox").read_bytes())
         (place / "busybox").chmod(0o755)

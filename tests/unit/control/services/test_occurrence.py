@@ -4,7 +4,6 @@ The enumeration only converts UTC to local time, and uses no library for rules. 
 tested: the same size at the same time of day. NANNY_TEST_FULL=true tests all changes of all zones.
 """
 
-import os
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise, takewhile
@@ -18,9 +17,10 @@ from hypothesis import strategies as st
 from nanny_ops.control.services.occurrence import Occurrences
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import parse_stamp
+from tests.tiers import is_full
 from tests.unit.control.services.schedule_site import checked, window_request
 
-FULL = os.environ.get("NANNY_TEST_FULL") == "true"
+FULL = is_full()
 ZONES = sorted(available_timezones() - {"localtime", "Factory"})
 MINUTE, HOUR, DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=1)
 FIRST, LAST = datetime(1990, 1, 1, tzinfo=UTC), datetime(2041, 1, 1, tzinfo=UTC)
