@@ -21,8 +21,9 @@ def test_closing_leaves_nothing(tmp_path: Path) -> None:
         site = Site(lab, tmp_path / "site", lab.nodes)
         try:
             site.open()
-            site.order(script_id=site.upload("#!/bin/sh\nsleep 6543210 &\nsleep 6543211\n"))
-            until(lambda: processes_naming("6543211"), "the script runs")
+            # The whole machine is searched for these digits: no other test may have them in a command.
+            site.order(script_id=site.upload("#!/bin/sh\nsleep 5182730 &\nsleep 5182731\n"))
+            until(lambda: processes_naming("5182731"), "the script runs")
             at_work = processes_naming(str(tmp_path))
         finally:
             site.close()
@@ -30,7 +31,7 @@ def test_closing_leaves_nothing(tmp_path: Path) -> None:
         assert simulated.is_dir()
         assert len(at_work) >= 4, "control plane, agent, supervisor and container were not found"
         assert processes_naming(str(site.directory)) == [], "closing a site leaves no process of it"
-    assert processes_naming("654321") == []
+    assert processes_naming("518273") == []
     assert processes_naming(str(tmp_path)) == []
     assert processes_naming(lab.prefix) == []
     assert not lab.home.exists()

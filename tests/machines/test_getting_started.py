@@ -45,6 +45,8 @@ PLACEHOLDERS = {
 }
 #: What a command prints that then waits for a person elsewhere.
 WAITS = {"nanny-agent register": r"good for \d+ minutes"}
+#: What shows the page's lines only after the agent's first report, and the seconds for which it is typed again.
+STATUS, FIRST_REPORT = "nanny-agent status", 60
 
 
 class Administrator:
@@ -64,8 +66,10 @@ class Administrator:
         printed = terminal.type(self.filled(command.text), until)
         if until:
             self.waiting.add(command.place)
-        missing = [line for line in command.shown if not pattern(line).search(printed)]
-        assert not missing, f"{PAGE.name}:{command.line}: these lines were not printed: {missing}\n{printed}"
+        ends = time.monotonic() + (FIRST_REPORT if command.text == STATUS else 0)
+        while missing := [line for line in command.shown if not pattern(line).search(printed)]:
+            assert time.monotonic() < ends, f"{PAGE.name}:{command.line}: not printed: {missing}\n{printed}"
+            printed = terminal.type(STATUS, "")
 
     def filled(self, text: str) -> str:
         """Put what was printed before in the place of the page's examples."""
