@@ -11,7 +11,7 @@ from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
 from nanny_ops.control.services import user
-from nanny_ops.control.store import database
+from nanny_ops.control.store import engine
 from tests.memory_disk import in_memory
 from tests.unit.control.statement_cache import create_sharing_engine
 
@@ -31,7 +31,7 @@ def cheap_passwords() -> Iterator[None]:
 def shared_statements() -> Iterator[None]:
     """Compile each SQL statement once, not once for each test."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(database, "create_engine", create_sharing_engine)
+        patch.setattr(engine, "create_engine", create_sharing_engine)
         yield
 
 

@@ -6,7 +6,6 @@ the commit that contains its write.
 """
 
 import asyncio
-import json
 import os
 import queue
 import secrets
@@ -14,28 +13,16 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
-import msgspec
 import structlog
-from sqlalchemy import (
-    Column,
-    ColumnElement,
-    Connection,
-    Engine,
-    Executable,
-    create_engine,
-    event,
-    func,
-    literal,
-    select,
-)
+from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select
 from sqlalchemy.exc import DataError, DBAPIError, InterfaceError, OperationalError, StatementError
 
 from nanny_ops.control.store.audit_actor import CALLER, SYSTEM, Caller
+from nanny_ops.control.store.engine import begin, make_engine
 from nanny_ops.control.store.transaction import Tx as Tx
 from nanny_ops.errors import BadRequest, DatabaseUnreachable, Unavailable
 
@@ -99,10 +86,8 @@ class Database:
     def __post_init__(self) -> None:
         """Open nothing yet; engines connect on first use."""
         self.sqlite = self.url.startswith("sqlite")
-        self._engine = _engine(self.url, pool_size=1 if self.sqlite else READERS)
-        #: For commits of appended rows alone: a power cut may lose the last of them, never an order or a result.
-        self._hasty = self._engine.execution_options(durable=False)
-        self._reading = _engine(self.url, pool_size=READERS, query_only=self.sqlite)
+        self._engine = make_engine(self.url, pool_size=1 if self.sqlite else READERS)
+        self._reading = make_engine(self.url, pool_size=READERS, query_only=self.sqlite)
         self._readers = ThreadPoolExecutor(READERS, thread_name_prefix="store-read")
         self._writer = threading.Thread(target=self._write_forever, name="store-write", daemon=True)
         self._listen_attempted = threading.Event()
@@ -217,8 +202,9 @@ class Database:
 
     def _commit(self, group: list[_Work], tries: int = TRIES) -> None:
         try:
+            # A power cut may lose the last commits of appended rows alone, never an order or a result.
             durable = any(work.durable for work in group)
-            with (self._engine if durable else self._hasty).begin() as connection:
+            with self._engine.connect() as connection, begin(connection, durable=durable):
                 logged = _run(connection, group)
         except Exception as error:  # noqa: BLE001  passed to the callers, who would otherwise wait forever
             logged = False
@@ -341,57 +327,6 @@ def _settle(works: list[_Work]) -> None:
             work.future.set_exception(work.error)
         else:
             work.future.set_result(work.outcome)
-
-
-def _encode_json(value: Any) -> str:
-    """Use the faster encoder where it writes ASCII that is read back as the same value; it turns NaN into null."""
-    with suppress(TypeError, ValueError, OverflowError, msgspec.MsgspecError):
-        text = msgspec.json.encode(value)
-        if text.isascii() and msgspec.json.decode(text) == value:
-            return text.decode()
-    return json.dumps(value)
-
-
-def _decode_json(text: str) -> Any:
-    try:
-        return msgspec.json.decode(text)
-    except msgspec.DecodeError:  # NaN or a lone surrogate, which only the slower decoder reads
-        return json.loads(text)
-
-
-def _engine(url: str, *, pool_size: int, query_only: bool = False) -> Engine:
-    if not url.startswith("sqlite"):
-        url = url.replace("postgresql://", "postgresql+psycopg://", 1).replace(
-            "postgres://", "postgresql+psycopg://", 1
-        )
-        return create_engine(url, pool_size=pool_size, max_overflow=2, pool_pre_ping=True)
-    engine = create_engine(
-        url,
-        pool_size=pool_size,
-        max_overflow=2,
-        connect_args={"check_same_thread": False, "timeout": 10},
-        json_serializer=_encode_json,
-        json_deserializer=_decode_json,
-    )
-
-    @event.listens_for(engine, "connect")
-    def configure(connection: Any, _record: Any) -> None:
-        # SQLAlchemy sends BEGIN itself (below); the driver's deferred BEGIN would break savepoints.
-        connection.isolation_level = None
-        for pragma in ("journal_mode=WAL", "foreign_keys=ON", "busy_timeout=10000"):
-            connection.execute(f"PRAGMA {pragma}")
-        if query_only:
-            connection.execute("PRAGMA query_only=ON")
-
-    @event.listens_for(engine, "begin")
-    def begin(connection: Connection) -> None:
-        wanted = "FULL" if connection.get_execution_options().get("durable", True) else "NORMAL"
-        if not query_only and connection.info.get("synchronous") != wanted:  # it costs as much as a small commit
-            connection.exec_driver_sql(f"PRAGMA synchronous={wanted}")
-            connection.info["synchronous"] = wanted
-        connection.exec_driver_sql("BEGIN" if query_only else "BEGIN IMMEDIATE")
-
-    return engine
 
 
 def ping(tx: Tx) -> None:

@@ -53,9 +53,9 @@ class Mounted:
     def __init__(self) -> None:
         with tempfile.TemporaryDirectory() as nowhere:
             made = Database(sqlite_url(Path(nowhere)))
-        self.engines = made.engine, made._hasty, made._reading
+        self.engines = made.engine, made._reading
         self._disk, self._file = FullDisk(), Path(nowhere)
-        for engine in (made.engine, made._reading):
+        for engine in self.engines:
             event.listen(engine, "do_connect", self._connect)
 
     def mount(self, disk: FullDisk, home: Path) -> None:

@@ -44,7 +44,7 @@ class InTurn(Database):
     def __post_init__(self) -> None:
         """Use the engines that are there."""
         self.sqlite, self._readers = True, None  # the loop does a thread's work
-        self._engine, self._hasty, self._reading = _engines().engines
+        self._engine, self._reading = _engines().engines
 
     def start(self) -> None:
         """Start no thread."""

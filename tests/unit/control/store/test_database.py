@@ -6,10 +6,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlalchemy import JSON, event, insert, literal, select, text
-from sqlalchemy.exc import IntegrityError, StatementError
+from sqlalchemy import insert, select
+from sqlalchemy.exc import IntegrityError
 
-from nanny_ops.control.store import schema
 from nanny_ops.control.store.database import CHANNEL, Database, Tx, _Work, sqlite_url
 from nanny_ops.control.store.tables import events, revoked_tokens
 from nanny_ops.errors import BadRequest, Conflict, Unavailable
@@ -184,41 +183,3 @@ async def test_what_is_asked_after_the_end_is_answered(tmp_path: Path) -> None:
     async with asyncio.timeout(60):
         with pytest.raises(Unavailable):
             await closed.write(adding("late"))
-
-
-async def test_orders_survive_a_power_cut_and_readings_may_not(tmp_path: Path) -> None:
-    """SQLite forces a commit to the disk at FULL (2); at NORMAL (1) the last commits may be lost with the power."""
-    opened = Database(sqlite_url(tmp_path))
-    schema.upgrade(opened)
-    opened.start()
-
-    def level(tx: Tx) -> int:
-        return int(tx.connection.execute(text("PRAGMA synchronous")).scalar_one())
-
-    assert await opened.write(level) == 2
-    levels: list[int] = []
-    event.listen(opened._hasty, "commit", lambda connection: levels.append(level(Tx(connection))))
-    await opened.append(ADD, {"jti": "kept", "expires_at": 1})
-    assert levels == [1]
-    assert await opened.write(level) == 2
-    assert await opened.read(jtis) == {"kept"}
-    opened.close()
-
-
-@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-async def test_how_durable_a_commit_is_is_set_only_where_it_changes(database: Database) -> None:
-    asked: list[str] = []
-    event.listen(database.engine, "before_cursor_execute", lambda *told: asked.append(told[2]))
-    for number in range(5):
-        await database.write(adding(f"token-{number}"))
-    assert len([statement for statement in asked if "synchronous" in statement]) <= 1
-
-
-@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_whatever_is_stored_as_json_is_read_back(database: Database) -> None:
-    with database.engine.connect() as connection:
-        for value in (float("inf"), "\ud800", "\0", 10**30, 0.1, None, "Zo\xeb", {"a": ["b", True]}):
-            assert connection.execute(select(literal([value], JSON))).scalar() == [value]
-        for value in ({"a"}, b"a"):  # PostgreSQL's encoder refuses them too
-            with pytest.raises(StatementError, match="not JSON serializable"):
-                connection.execute(select(literal([value], JSON)))
