@@ -39,6 +39,7 @@ def test_pause_resume_and_abort(site: tuple[str, str], open_console: OpenConsole
     page.goto(f"/console/orders/{key}")
     page.get_by_text("Step: patch").wait_for()
     page.get_by_role("rowheader", name=f"100 {MARKUP}").wait_for()
+    page.locator("#orders").get_by_text("Node evacuation").wait_for()
     check_page(page, "maintenance")
     viewer.goto(page.url)
     for button, state in (("Pause", "paused"), ("Resume", "running"), ("Abort", "abort")):
