@@ -73,15 +73,14 @@ class TlsDoor:
         assert task is not None
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+        self._writers.add(writer)  # until the end: a closed one still waits for its peer's TLS shutdown
         try:
             inner, outer = await asyncio.open_connection("127.0.0.1", self.plane_port())
         except OSError:
-            writer.close()  # the control plane is away
+            _shut(writer)  # the control plane is away
             return
-        pair = {writer, outer}
-        self._writers |= pair
+        self._writers.add(outer)
         await asyncio.gather(_pump(reader, outer, self.heard), _pump(inner, writer, self.heard))
-        self._writers -= pair
 
 
 async def _pump(source: asyncio.StreamReader, target: asyncio.StreamWriter, heard: bytearray | None) -> None:
@@ -93,4 +92,9 @@ async def _pump(source: asyncio.StreamReader, target: asyncio.StreamWriter, hear
                 target.write(piece)
                 await target.drain()
     finally:
-        target.close()
+        _shut(target)
+
+
+def _shut(writer: asyncio.StreamWriter) -> None:
+    if not writer.is_closing():  # closed twice, a TLS transport cannot be aborted
+        writer.close()

@@ -7,7 +7,6 @@ from pathlib import Path
 import httpx
 import pytest
 
-from nanny_ops.cli.serve import GRACE
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros, now
@@ -359,9 +358,8 @@ def test_a_restart_ends_streams_at_once_and_loses_nothing(tmp_path: Path) -> Non
             with listening(server, agent) as stream, Listener(server):
                 order(operator, agent)
                 last = stream.next().id
-                began = time.monotonic()
                 server.stop()
-                assert time.monotonic() - began < GRACE, "the server waited for the streams"
+                assert "graceful shutdown exceeded" not in server.log(), "the server waited for the streams"
                 stream.drain(5)
             server.start()
             missed = order(operator, agent)

@@ -31,20 +31,19 @@ def planes(postgres_url: str, tmp_path: Path) -> Iterator[tuple[Server, Server]]
 
 
 def test_an_order_reaches_an_agent_on_the_other_plane_at_once(planes: tuple[Server, Server]) -> None:
-    """Without a notification it would take up to five seconds; the best of some counts, as the machine may be busy."""
+    """A poll could deliver a single order in time by chance, but not five in a row; a busy machine needs more tries."""
     one, two = planes
     with sign_in(one, "operator") as operator, sign_in(two, "operator") as there:
         agent = enrol_by(two, there, "pve1", platform_family="debian")
-        took = []
+        in_time, deadline = 0, time.monotonic() + 120
         with listening(two, agent) as stream:
-            for _ in range(20):
+            while in_time < 5:
+                assert time.monotonic() < deadline, "orders take more than 100 ms"
                 placed = order(operator, agent)
                 answered = time.monotonic()
                 assert stream.next().data["record"]["id"] == placed["id"]
-                took.append(time.monotonic() - answered)
+                in_time = in_time + 1 if time.monotonic() - answered < 0.1 else 0
         agent.client.close()
-    assert min(took) < 0.1
-    assert sorted(took)[len(took) // 2] < 1
 
 
 def test_nobody_misses_anything_when_a_plane_is_killed(planes: tuple[Server, Server]) -> None:

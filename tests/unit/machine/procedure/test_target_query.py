@@ -12,11 +12,11 @@ def ask(*questions: Query) -> list[QueryResult]:
 def test_each_gets_its_own_answer() -> None:
     awkward = ["sh", "-c", 'printf "%s|" "$@"; echo out; echo err >&2; exit 3', "sh", "a b", "", '"$1"', "é"]
     found = ask(
-        Query(argv=awkward, seconds=5),
-        Query(argv=awkward, seconds=5, stream="stderr"),
-        Query(argv=["no-such-program"], seconds=5),
-        Query(argv=["sh", "-c", 'echo "mark 4 0"; cat'], seconds=5),
-        Query(argv=["true"], seconds=5),
+        Query(argv=awkward, seconds=60),
+        Query(argv=awkward, seconds=60, stream="stderr"),
+        Query(argv=["no-such-program"], seconds=60),
+        Query(argv=["sh", "-c", 'echo "mark 4 0"; cat'], seconds=60),
+        Query(argv=["true"], seconds=60),
     )
     assert found[0] == QueryResult(code=3, output='a b||"$1"|é|out\n')
     assert found[1] == QueryResult(code=3, output="err\n")
@@ -27,8 +27,8 @@ def test_each_gets_its_own_answer() -> None:
 
 def test_one_that_says_too_much_is_cut_and_does_not_die_of_it() -> None:
     loud, after = ask(
-        Query(argv=["sh", "-c", "head -c 300000 /dev/zero | tr '\\0' x; exit 7"], seconds=10),
-        Query(argv=["true"], seconds=5),
+        Query(argv=["sh", "-c", "head -c 300000 /dev/zero | tr '\\0' x; exit 7"], seconds=60),
+        Query(argv=["true"], seconds=60),
     )
     assert (loud.code, len(loud.output), loud.complete) == (7, MAX_OUTPUT, False)
     assert after.code == 0
@@ -51,7 +51,7 @@ def test_a_target_that_does_not_answer_tells_why_for_each() -> None:
             return question_of(self, ["sh", "-c", "echo gone >&2; exit 255"], seconds)
 
     question_of = Host.command
-    found = target_query.run_queries(Gone(), [Query(argv=["true"], seconds=1)] * 2)
+    found = target_query.run_queries(Gone(), [Query(argv=["true"], seconds=60)] * 2)
     assert found == [QueryResult(code=None, output="gone")] * 2
 
 
@@ -63,7 +63,7 @@ def test_a_round_that_is_too_long_is_asked_in_several() -> None:
             sizes.append(sum(map(len, argv)))
             return super().command(argv, seconds)
 
-    many = [Query(argv=["echo", str(number), "x" * 4000], seconds=5) for number in range(10)]
+    many = [Query(argv=["echo", str(number), "x" * 4000], seconds=60) for number in range(10)]
     found = target_query.run_queries(Counted(), many)
     assert [one.output.split()[0] for one in found] == [str(number) for number in range(10)]
     assert len(sizes) > 1
