@@ -36,6 +36,7 @@ LOCKED_HEAD = HEAD.with_for_update()
 INSERT = insert(audit)
 MOVE = update(audit_head).where(audit_head.c.id == 1)
 WIDTHS = {name: column.type.length for name, column in audit.c.items() if isinstance(column.type, String)}
+LAST_SEQ = select(func.max(audit.c.seq))
 
 
 @dataclass(frozen=True)
@@ -132,7 +133,7 @@ def after(tx: Tx, wanted: Filter, seq: int) -> list[Row]:
 
 def actions_after(tx: Tx, seq: int | None) -> tuple[int, set[str]]:
     """Return the number of the last entry, and the actions after a given one; nothing for None."""
-    last = tx.connection.execute(select(func.max(audit.c.seq))).scalar() or 0
+    last = tx.connection.execute(LAST_SEQ).scalar() or 0
     if seq is None or last <= seq:
         return last, set()
     done = select(audit.c.action).where((audit.c.seq > seq) & (audit.c.seq <= last)).distinct()
@@ -189,7 +190,7 @@ def _head(tx: Tx) -> tuple[int, str, bool]:
         found = tx.connection.execute(LOCKED_HEAD).first()
     if found is not None and hmac.compare_digest(found.signature, _sign(tx.seal, found.seq, found.hash)):
         return found.seq, found.hash, True
-    newest = tx.connection.execute(select(func.max(audit.c.seq))).scalar_one() or 0
+    newest = tx.connection.execute(LAST_SEQ).scalar_one() or 0
     if found is None:
         return newest, ZERO_HASH, newest == 0
     return max(found.seq, newest), found.hash, False

@@ -3,12 +3,18 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from sqlalchemy import delete, func, insert, select, update
+from sqlalchemy import bindparam, delete, func, insert, select, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.lease import lock_target
 from nanny_ops.control.store.patch_tables import breakers as rows
 from nanny_ops.control.store.proxmox_tables import reporters
+
+#: Built once, since each sweep uses them.
+_UNANNOUNCED = (
+    select(rows).where(rows.c.failures >= bindparam("failures"), rows.c.opened_at.is_(None)).limit(bindparam("most"))
+)
+_OPEN_COUNT = select(func.count()).where(rows.c.opened_at.is_not(None))
 
 
 @dataclass(frozen=True)
@@ -45,13 +51,13 @@ def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Breaker]:
 
 def unannounced(tx: Tx, failures: int, limit: int) -> list[Breaker]:
     """Return breakers that have reached this many failures and were not announced yet."""
-    chosen = select(rows).where((rows.c.failures >= failures) & rows.c.opened_at.is_(None)).limit(limit)
-    return [Breaker(**row._mapping) for row in tx.connection.execute(tx.held(chosen, pass_over=True))]
+    found = tx.connection.execute(tx.held(_UNANNOUNCED, pass_over=True), {"failures": failures, "most": limit})
+    return [Breaker(**row._mapping) for row in found]
 
 
 def open_count(tx: Tx) -> int:
     """Count the paused nodes."""
-    return tx.connection.execute(select(func.count()).where(rows.c.opened_at.is_not(None))).scalar_one()
+    return tx.connection.execute(_OPEN_COUNT).scalar_one()
 
 
 def open_nodes(tx: Tx, teams: Collection[str]) -> set[tuple[str, str]]:

@@ -35,6 +35,12 @@ CHANGED = (
 )
 #: Maximum bytes of output per event.
 PIECE = 32 * 1024
+LAST_OUTPUT = (
+    select(order_events.c.seq, order_events.c.data)
+    .where(order_events.c.order_id == bindparam("order"), order_events.c.type == bindparam("stream"))
+    .order_by(order_events.c.seq.desc())
+    .limit(1)
+)
 
 
 @dataclass(frozen=True)
@@ -127,11 +133,7 @@ def emit_rest_of_outputs(tx: Tx, order: Order, at: int) -> None:
 
 def _last_output(tx: Tx, order: Order, stream: str) -> tuple[int, int, int | None]:
     """Return position, offset and size of the last event about an output."""
-    condition = (order_events.c.order_id == order.id) & (order_events.c.type == stream)
-    newest = (
-        select(order_events.c.seq, order_events.c.data).where(condition).order_by(order_events.c.seq.desc()).limit(1)
-    )
-    row = tx.connection.execute(newest).first()
+    row = tx.connection.execute(LAST_OUTPUT, {"order": order.id, "stream": stream}).first()
     return (row.seq, row.data["offset"], row.data["size"]) if row else (0, 0, 0)
 
 

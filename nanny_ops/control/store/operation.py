@@ -23,6 +23,23 @@ OPEN_OF = (
     .order_by(operations.c.created_at, operations.c.id)
 )
 
+BY_ID = select(operations).where(operations.c.id == bindparam("id"))
+OF_AGENT = BY_ID.where(operations.c.agent_id == bindparam("agent"))
+OF_TEAMS = BY_ID.where(operations.c.team_id.in_(bindparam("teams", expanding=True)))
+OF_KIND = OF_TEAMS.where(operations.c.kind == bindparam("kind"))
+BY_REQUEST_KEY = (
+    select(operations)
+    .where((operations.c.request_key == bindparam("key")) & (operations.c.created_at >= bindparam("since")))
+    .order_by(operations.c.created_at.desc())
+    .limit(1)
+)
+OVERDUE = (
+    select(operations)
+    .where(operations.c.status.in_(OPEN) & (operations.c.expires_at <= bindparam("now")))
+    .order_by(operations.c.expires_at)
+    .limit(bindparam("most"))
+)
+
 
 @dataclass(frozen=True)
 class Operation:
@@ -66,21 +83,18 @@ def add(tx: Tx, operation: Operation) -> None:
 
 def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> Operation | None:
     """Find an operation of these teams, of one kind or of any."""
-    chosen = (operations.c.id == operation_id) & operations.c.team_id.in_(teams)
-    if kind is not None:
-        chosen &= operations.c.kind == kind
-    return _operation(tx.connection.execute(tx.held(select(operations).where(chosen))).first())
+    query = tx.held(OF_TEAMS if kind is None else OF_KIND)
+    return _operation(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
 
 
 def of_agent(tx: Tx, operation_id: str, agent_id: str) -> Operation | None:
     """Find an operation of an agent."""
-    chosen = (operations.c.id == operation_id) & (operations.c.agent_id == agent_id)
-    return _operation(tx.connection.execute(tx.held(select(operations).where(chosen))).first())
+    return _operation(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
 
 
 def find(tx: Tx, operation_id: str) -> Operation | None:
     """Find an operation of anybody: only to distinguish a foreign order from an unknown id."""
-    return _operation(tx.connection.execute(select(operations).where(operations.c.id == operation_id)).first())
+    return _operation(tx.connection.execute(BY_ID, {"id": operation_id}).first())
 
 
 def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Operation]:
@@ -113,9 +127,7 @@ def by_request_key(tx: Tx, key: str, since: int) -> Operation | None:
     """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
-    chosen = (operations.c.request_key == key) & (operations.c.created_at >= since)
-    newest = select(operations).where(chosen).order_by(operations.c.created_at.desc()).limit(1)
-    return _operation(tx.connection.execute(newest).first())
+    return _operation(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
 
 
 def page(
@@ -142,9 +154,7 @@ def page(
 
 def overdue(tx: Tx, now: int, limit: int) -> list[Operation]:
     """Return open operations whose expiry has passed, oldest first."""
-    chosen = operations.c.status.in_(OPEN) & (operations.c.expires_at <= now)
-    oldest = select(operations).where(chosen).order_by(operations.c.expires_at).limit(limit)
-    rows = tx.connection.execute(tx.held(oldest, pass_over=True))
+    rows = tx.connection.execute(tx.held(OVERDUE, pass_over=True), {"now": now, "most": limit})
     return [Operation(**row._mapping) for row in rows]
 
 

@@ -3,13 +3,25 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from sqlalchemy import ColumnElement, func, insert, or_, select, text, update
+from sqlalchemy import BindParameter, ColumnElement, bindparam, func, insert, or_, select, text, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import chunks
 from nanny_ops.control.store.patch_tables import package_exceptions as rows
 from nanny_ops.control.store.proxmox_tables import guests
 from nanny_ops.control.store.transaction import has_prefix
+
+
+def _active(now: int | BindParameter[int]) -> ColumnElement[bool]:
+    return rows.c.removed_at.is_(None) & or_(rows.c.expires_at.is_(None), rows.c.expires_at > now)
+
+
+#: Built once, since each order uses it.
+_ACTIVE_OF_TEAM = (
+    select(rows)
+    .where(rows.c.team_id == bindparam("team"), _active(bindparam("now")))
+    .order_by(rows.c.created_at, rows.c.id)
+)
 
 
 @dataclass(frozen=True)
@@ -85,8 +97,7 @@ def active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
 
 
 def _read_active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
-    chosen = (rows.c.team_id == team_id) & _active(now)
-    found = tx.connection.execute(select(rows).where(chosen).order_by(rows.c.created_at, rows.c.id))
+    found = tx.connection.execute(_ACTIVE_OF_TEAM, {"team": team_id, "now": now})
     return [HeldPackage(**row._mapping) for row in found]
 
 
@@ -99,7 +110,3 @@ def inherit(tx: Tx, old: str, new: str) -> None:
     """Copy the exceptions for one agent's host to another's."""
     condition = (rows.c.scope == "host") & (rows.c.object == old)
     tx.connection.execute(update(rows).where(condition).values(object=new))
-
-
-def _active(now: int) -> ColumnElement[bool]:
-    return rows.c.removed_at.is_(None) & or_(rows.c.expires_at.is_(None), rows.c.expires_at > now)

@@ -1,12 +1,27 @@
 """Orders that have not started and whose guest has left the node of their agent."""
 
-from sqlalchemy import func, or_, select, true
+from sqlalchemy import bindparam, func, or_, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.proxmox_tables import guests, reporters
 from nanny_ops.control.store.tables import agents, operations
+
+_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
+_MOVED = (guests.c.node != reporters.c.node) & guests.c.unknown_since.is_(None)
+#: Built once, since each claim and each sweep uses them.
+_MISPLACED = (
+    select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at", "scope")))
+    .join(agents, agents.c.id == operations.c.agent_id)
+    .join(reporters, reporters.c.agent_id == agents.c.id)
+    .join(guests, (guests.c.scope == _SCOPE) & (guests.c.vmid == operations.c.vmid))
+    .where(operations.c.kind.in_(("patch", "prune")) & operations.c.status.in_(NOT_STARTED))
+    .where(or_(guests.c.gone_at.is_not(None), _MOVED))
+    .order_by(operations.c.created_at, operations.c.id)
+    .limit(bindparam("most"))
+)
+_ONE_MISPLACED = _MISPLACED.where(operations.c.id == bindparam("id"))
 
 
 def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Operation, str, str | None]]:
@@ -15,21 +30,11 @@ def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Ope
     With ``operation_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
     report their node, and guests whose node is unknown.
     """
-    scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
-    moved = (guests.c.node != reporters.c.node) & guests.c.unknown_since.is_(None)
-    found = (
-        select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at", "scope")))
-        .join(agents, agents.c.id == operations.c.agent_id)
-        .join(reporters, reporters.c.agent_id == agents.c.id)
-        .join(guests, (guests.c.scope == scope) & (guests.c.vmid == operations.c.vmid))
-        .where(operations.c.kind.in_(("patch", "prune")) & operations.c.status.in_(NOT_STARTED))
-        .where(or_(guests.c.gone_at.is_not(None), moved))
-        .where((operations.c.id == operation_id) if operation_id else true())
-        .order_by(operations.c.created_at, operations.c.id)
-        .limit(limit)
-    )
+    found = _ONE_MISPLACED if operation_id else _MISPLACED
     strays = []
-    for row in tx.connection.execute(tx.held(found, pass_over=True, of=operations)):
+    for row in tx.connection.execute(
+        tx.held(found, pass_over=True, of=operations), {"id": operation_id, "most": limit}
+    ):
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")
         located = None if gone is not None else _agent_on(tx, place, node)

@@ -4,13 +4,17 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import Row, func, insert, or_, select
+from sqlalchemy import Row, bindparam, func, insert, or_, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import scripts
 
-#: Built once, since each order uses it.
+#: Built once, since each order uses them.
 SHIPPED = select(scripts).where(scripts.c.shipped.is_(True)).order_by(scripts.c.created_at.desc(), scripts.c.id)
+BY_ID = select(scripts).where(
+    scripts.c.id == bindparam("id"),
+    or_(scripts.c.team_id.is_(None), scripts.c.team_id.in_(bindparam("teams", expanding=True))),
+)
 
 
 @dataclass(frozen=True)
@@ -37,8 +41,7 @@ def add(tx: Tx, script: Script) -> None:
 
 def get(tx: Tx, script_id: str, teams: Collection[str]) -> Script | None:
     """Find a version that is shipped or belongs to one of these teams."""
-    visible = or_(scripts.c.team_id.is_(None), scripts.c.team_id.in_(teams))
-    return _script(tx.connection.execute(select(scripts).where((scripts.c.id == script_id) & visible)).first())
+    return _script(tx.connection.execute(BY_ID, {"id": script_id, "teams": list(teams)}).first())
 
 
 def exists(tx: Tx, script_id: str) -> bool:

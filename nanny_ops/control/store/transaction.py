@@ -114,7 +114,9 @@ class Tx:
 
         ``of`` locks the rows of one table of a join. Only PostgreSQL needs this; SQLite has one writer.
         """
-        return query if self.only_reads else query.with_for_update(skip_locked=pass_over, of=of)
+        if self.only_reads or self.connection.dialect.name == "sqlite":
+            return query  # not a copy, whose key in the cache of compiled statements would be computed again
+        return query.with_for_update(skip_locked=pass_over, of=of)
 
 
 def _execute_many(connection: Connection, statement: Executable, rows: Sequence[Mapping[str, Any]]) -> None:

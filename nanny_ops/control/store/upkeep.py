@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from itertools import starmap
 from typing import Any
 
-from sqlalchemy import ColumnElement, delete, false, func, insert, select, true, update
+from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, select, true, update
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.patch_tables import upkeep
@@ -13,6 +13,9 @@ from nanny_ops.control.store.tables import agents, operations, packages
 
 #: Maximum targets that a query names; beyond that whole clusters are read.
 MAX_KEYS_PER_QUERY = 1_000
+#: Built once, since each result uses them.
+_OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
+_FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)
 
 
 @dataclass
@@ -74,16 +77,14 @@ def get_many(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]) 
 
 
 def _find(tx: Tx, scope: str, target: str) -> Upkeep | None:
-    condition = (upkeep.c.scope == scope) & (upkeep.c.target == target)
-    row = tx.connection.execute(select(upkeep).where(condition)).first()
+    row = tx.connection.execute(_FIND, {"scope": scope, "target": target}).first()
     return None if row is None else Upkeep(**row._mapping)
 
 
 def put(tx: Tx, row: Upkeep) -> None:
     """Store the patch status of one target, replacing its row."""
-    condition = (upkeep.c.scope == row.scope) & (upkeep.c.target == row.target)
-    tx.connection.execute(delete(upkeep).where(condition))
-    tx.connection.execute(insert(upkeep).values(**vars(row)))
+    tx.connection.execute(_DELETE, {"scope": row.scope, "target": row.target})
+    tx.connection.execute(_ADD, vars(row))
 
 
 def rescope(tx: Tx, old: str, new: str) -> None:

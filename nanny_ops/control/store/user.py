@@ -12,6 +12,7 @@ from nanny_ops.control.store.tables import memberships, revoked_tokens, users
 
 #: Built once, as each new stream and session runs it.
 REVOKED = select(revoked_tokens.c.jti).where(revoked_tokens.c.jti.in_(bindparam("ids", expanding=True)))
+BY_USER_ID = select(users).where(users.c.id == bindparam("user"))
 
 
 @dataclass(frozen=True)
@@ -42,7 +43,7 @@ def by_email(tx: Tx, email: str) -> User | None:
 
 def get(tx: Tx, user_id: str) -> User | None:
     """Find a person by id."""
-    return _user(tx.connection.execute(select(users).where(users.c.id == user_id)).first())
+    return _user(tx.connection.execute(BY_USER_ID, {"user": user_id}).first())
 
 
 def page(tx: Tx, teams: Collection[str] | None, limit: int, offset: int, email: str = "") -> tuple[list[User], int]:
