@@ -21,8 +21,6 @@ MAX_TIMEOUT = 86_400
 DEFAULT_EXPIRY = 86_400
 #: Maximum size of each output stream in bytes; the rest is cut off and marked.
 OUTPUT_CAP = 16 * 1024 * 1024
-#: The last line of an output that was cut.
-TRUNCATION_MARK = "[nanny-ops: output cut here]"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,6 +13,8 @@ _COUNT_SUFFIX = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Do
 SCRIPT, RUNNING = "script", "running"
 #: Characters of a line that are searched for a package count.
 MAX_LINE = 4096
+#: The last line of an output that was cut.
+TRUNCATION_MARK = "[nanny-ops: output cut here]"
 #: Prefixes of the machine-readable lines that scripts print: notes, and the package list.
 FOR_PROGRAMS = ("nanny-note {", '[{"name":', "[]")
 

@@ -13,7 +13,7 @@ from nanny_ops.control.store import operation as store
 from nanny_ops.control.store import retention
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.control.store.tables import packages
-from nanny_ops.protocol.patch import TRUNCATION_MARK
+from nanny_ops.protocol.progress import TRUNCATION_MARK
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import deliver, order
 
