@@ -100,14 +100,16 @@ class Server:
 
     async def _close(self) -> None:
         self._closing = True
-        for server in self._servers:
-            server.close()
+        for listening in [listening for server in self._servers for listening in server.sockets]:
+            asyncio.get_running_loop().remove_reader(listening.fileno())
         # All tasks of this loop, since a connection in its handshake belongs to one of asyncio's.
         while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
             await asyncio.sleep(0)  # a task that is cancelled before its start closes nothing
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+        for server in self._servers:
+            server.close()  # only now: asyncio leaks a connection that it has accepted and not yet set up
         await asyncio.sleep(0)  # let the transports' own callbacks run before the loop ends
 
     async def _serve(self, listener: _Listener, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,9 +1,11 @@
 """The HTTPS server: reason phrases, kept connections, and what it does with nonsense."""
 
+import asyncio
 import gc
 import http.client
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -140,3 +142,24 @@ def test_a_peer_that_ignores_the_tls_shutdown_leaves_no_socket(tmp_path: Path) -
         server.close()
         del server
         gc.collect()  # a socket that is still open warns, which fails the test
+
+
+def test_closing_drops_a_connection_that_was_just_accepted(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    authority.write()
+    server = Server()
+    server.start()
+    port = server.listen(answer, authority.issue("pve1")[0])
+    held = threading.Event()
+
+    def hold() -> None:
+        """Keep the loop until closing is asked for, so that it accepts and closes in the same turn."""
+        held.set()
+        while not asyncio.get_running_loop()._ready:
+            time.sleep(0.01)
+
+    server._running[0].call_soon_threadsafe(hold)
+    held.wait()
+    with socket.create_connection(("127.0.0.1", port), timeout=60):
+        server.close()
+    gc.collect()  # warns of a socket that is still open
