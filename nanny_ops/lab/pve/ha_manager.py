@@ -19,6 +19,8 @@ from nanny_ops.lab.pve.state.task import Worker
 
 #: Seconds of a round.
 ROUND = 10.0
+#: Real seconds between two rounds, so that a pace that does not wait does not keep a core busy.
+MIN_ROUND = 0.02
 #: Seconds between two polls of a task, which never ends in a lab that is being closed.
 PAUSE = 0.5
 #: Seconds that a guest gets to shut down unless the stop names others.
@@ -45,7 +47,7 @@ class Manager:
             self._thread.join(10)
 
     def _advance(self) -> None:
-        while not self._closed.is_set():
+        while not self._closed.wait(MIN_ROUND):
             self.api.tasks.pace.wait(ROUND, self._closed)
             if self.api.cluster.quorate and not self._closed.is_set():
                 self.act()

@@ -29,6 +29,7 @@ from nanny_ops.control.store.tables import teams as team_table
 from nanny_ops.protocol.clock import micros, now
 from tests.forked_server import ForkedServer
 from tests.tiers import is_full
+from tests.unit.control.sqlite_store import FILE, with_store
 
 PASSWORD = "correct horse battery staple"
 ROLES = ("admin", "operator", "viewer")
@@ -139,6 +140,8 @@ class Server:
 def make_server(data_dir: Path, **env: str) -> Server:
     """Fill a data directory with one person per role and one of another team; nothing runs yet."""
     server = Server(data_dir, env)
+    if "NANNY_DATABASE_URL" not in env and not (data_dir / FILE).exists():
+        with_store(data_dir)
     database = open_database(server.settings)
     try:
         prepare(database)

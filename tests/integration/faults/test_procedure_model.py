@@ -9,6 +9,7 @@ a plan and troubles of its own; :data:`FLEET` of them are under way at once, so 
 
 import asyncio
 import contextlib
+import functools
 import os
 import random
 import shutil
@@ -39,6 +40,7 @@ from nanny_ops.control.services import patch
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import scripts
+from nanny_ops.machine import integrity
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.operation import ENDED, Status
 from tests.fakes.life import never
@@ -410,6 +412,12 @@ def cast() -> Iterator[Cast]:
     place = in_memory()
     with tempfile.TemporaryDirectory(prefix="nanny-procedure-", dir=place) as home:
         yield play(lambda: enrol(Path(home) / "cast"))
+
+
+@pytest.fixture(autouse=True)
+def signatures_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Start OpenSSL once for each signature: that of the script is the same in all plays."""
+    monkeypatch.setattr(integrity, "verify", functools.cache(integrity.verify))
 
 
 @pytest.mark.timeout(600)

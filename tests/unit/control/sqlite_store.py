@@ -24,7 +24,7 @@ def migrate(database: Database) -> None:
 
 def with_store(folder: Path) -> Path:
     """Put the store into a data directory, and return that."""
-    folder.mkdir(mode=0o700, exist_ok=True)
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     (folder / FILE).write_bytes(_content())
     return folder
 
