@@ -47,7 +47,7 @@ def test_a_key_returns_the_same_order_whatever_its_kind(fleet: TestClient) -> No
     [
         ({"kind": "reboot", "vmdi": 100}, "vmdi: is not a field of this request."),
         ({"kind": "reboot", "timeout_seconds": "x"}, "timeout_seconds: Input should be a valid integer"),
-        ({"kind": "prune"}, "kind: 'prune' is not one of patch, investigation, update, reboot, restart."),
+        ({"kind": "nonsense"}, "kind: 'nonsense' is not one of "),
         ({"kind": "rebot"}, "Did you mean 'reboot'?"),
         ({"vmid": 100}, "kind: Field required"),
     ],
