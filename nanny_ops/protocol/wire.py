@@ -28,7 +28,6 @@ from nanny_ops.protocol.investigation import (
     InvestigationStep,
     InvestigationTurn,
 )
-from nanny_ops.protocol.legacy import LegacyMetrics
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 from nanny_ops.protocol.offline_schedule import OfflineSchedule, OfflineScheduleRequest, OfflineStart, SignedSchedule
@@ -138,7 +137,6 @@ REQUESTS = (
 )
 REPORTS = (
     SystemMetrics,
-    LegacyMetrics,
     ClusterReport,
     NodeReport,
     LxcReport,

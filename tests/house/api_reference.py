@@ -13,13 +13,13 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from nanny_ops import protocol
-from nanny_ops.control import api
+from nanny_ops.control import api, legacy
 from nanny_ops.control.app import create_app
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.wire import CATALOGUE
 from tests.house import generated_page
 from tests.house.generated_page import cell
 from tests.house.tree import ROOT
+from tests.house.wire_schema import CATALOGUE
 
 ROUTES, RECORDS = ROOT / "docs" / "api.md", ROOT / "docs" / "records.md"
 ROUTES_HEAD = """# Routes of the control plane
@@ -137,7 +137,7 @@ def _type(schema: Schema, page: str = "") -> str:
 def classes() -> dict[str, type]:
     """Return the classes of records and request bodies by their names."""
     found: dict[str, type] = {}
-    for package in (api, protocol):
+    for package in (legacy, api, protocol):
         for module in pkgutil.iter_modules(package.__path__, package.__name__ + "."):
             held = vars(importlib.import_module(module.name))
             found |= {name: one for name, one in held.items() if inspect.isclass(one) and one.__module__ == module.name}

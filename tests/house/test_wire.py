@@ -10,10 +10,9 @@ from nanny_ops.protocol import realtime
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.play_report import PlayOutcome
 from nanny_ops.protocol.playbook_run import RunOutcome
-from nanny_ops.protocol.wire import CATALOGUE
 from tests.house import api_reference
 from tests.house.tree import ROOT
-from tests.house.wire_schema import FILE, wire_schema
+from tests.house.wire_schema import CATALOGUE, FILE, wire_schema
 
 DOCS = ROOT / "docs"
 

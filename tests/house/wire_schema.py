@@ -6,8 +6,11 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from nanny_ops.protocol.wire import CATALOGUE
+from nanny_ops.control.legacy.metrics import LegacyMetrics
+from nanny_ops.protocol import wire
 
+#: The records of the protocol, and the one that only older agents send.
+CATALOGUE = (*wire.CATALOGUE, LegacyMetrics)
 FILE = Path(__file__).parent / "wire.schema.json"
 
 

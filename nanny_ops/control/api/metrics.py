@@ -18,7 +18,7 @@ from nanny_ops.control.services import agent as agents
 from nanny_ops.control.services import metrics as service
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import Forbidden, NotFound
-from nanny_ops.protocol.legacy import API_V1
+from nanny_ops.protocol.dialect import API_V1
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 
 router = Router(tags=["metrics"])

@@ -32,7 +32,7 @@ from nanny_ops.control.store.output import Outputs
 from nanny_ops.errors import Forbidden, NannyError, TokenMalformed, TokenMissing
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.diagnosis import DiagnosticStep
-from nanny_ops.protocol.legacy import Dialect
+from nanny_ops.protocol.dialect import Dialect
 from nanny_ops.protocol.metrics import SystemMetrics
 
 #: Stores a reading of an agent, within the limits that apply to all agents.

@@ -16,7 +16,7 @@ from pydantic_core import from_json
 
 from nanny_ops.control.api.problem import flat, from_validation
 from nanny_ops.control.api.state import Take, host_agent, peer_of, person, set_dialect, state_of
-from nanny_ops.control.legacy.metrics import to_reading
+from nanny_ops.control.legacy.metrics import LegacyMetrics, to_reading
 from nanny_ops.control.services import agent as agents
 from nanny_ops.control.services import metrics as readings
 from nanny_ops.control.services.agent import health
@@ -39,6 +39,7 @@ from nanny_ops.errors import (
     ValidationFailed,
 )
 from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.enrollment import (
     Authorize,
     DeviceAuthStart,
@@ -47,10 +48,11 @@ from nanny_ops.protocol.enrollment import (
     RegisterWithToken,
     TokenAnswer,
 )
-from nanny_ops.protocol.legacy import NANNYAGENT, PENDING, LegacyMetrics
 
 T = TypeVar("T")
 Json = dict[str, Any]
+#: Text that a response to a poll must contain; otherwise these agents give up.
+PENDING = "device not authorized yet"
 #: Agents in one list; this dialect has no pages.
 MAX_LISTED = 100
 #: Error messages that these agents match on; they read the text, not the status.

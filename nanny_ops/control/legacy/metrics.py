@@ -1,13 +1,86 @@
 """Readings of hosts in the dialect of older agents."""
 
 import json
+from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Annotated, Any, Literal
+
+from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.protocol.clock import stamp
-from nanny_ops.protocol.legacy import GIGABYTE, NANNYAGENT, LegacyFilesystem, LegacyMetrics
-from nanny_ops.protocol.metrics import SystemMetrics
+from nanny_ops.protocol.dialect import NANNYAGENT
+from nanny_ops.protocol.metrics import Amount, Percent, SystemMetrics, Text
+
+#: Bytes in one of their gigabytes; they round to the hundredth.
+GIGABYTE = 2**30
+
+Gigabytes = Annotated[float, Ge(0), Le(2**33 - 1)]
+Address = Annotated[str, MaxLen(64)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class LegacyFilesystem:
+    """A mounted file system; ``device`` is empty in practice."""
+
+    mount_path: Annotated[str, MaxLen(4096)]
+    total_gb: Gigabytes
+    used_gb: Gigabytes
+    free_gb: Gigabytes
+    usage_percent: Percent
+    device: Text = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LegacyLoad:
+    """The load of the last minutes."""
+
+    one_min: Amount = 0.0
+    five_min: Amount = 0.0
+    fifteen_min: Amount = 0.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class LegacyNetwork:
+    """Traffic since boot; both are 0 unless both are known."""
+
+    in_gb: Amount = 0.0
+    out_gb: Amount = 0.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class LegacySystem:
+    """Measured values; percentages from 0 to 100."""
+
+    cpu_percent: Percent
+    cpu_cores: Annotated[int, Ge(0), Le(65536)]
+    memory_used_gb: Gigabytes
+    memory_total_gb: Gigabytes
+    memory_percent: Percent = 0.0
+    disk_used_gb: Gigabytes
+    disk_total_gb: Gigabytes
+    disk_usage_percent: Percent
+    filesystems: Annotated[list[LegacyFilesystem], MaxLen(1024)] = field(default_factory=list)
+    load_average: LegacyLoad = field(default_factory=LegacyLoad)
+    network_stats: LegacyNetwork = field(default_factory=LegacyNetwork)
+    kernel_version: Text = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class LegacyMetrics:
+    """Metrics of a host, without a time and a host name."""
+
+    action: Literal["ingest-metrics"] = "ingest-metrics"
+    system_metrics: LegacySystem
+    os_info: Text = ""
+    os_version: Text = ""
+    os_type: Text = ""
+    platform_family: Text = ""
+    version: Text = ""
+    primary_ip: Address = ""
+    kernel_version: Text = ""
+    arch: Text = ""
+    all_ips: Annotated[list[Address], MaxLen(256)] = field(default_factory=list)
 
 
 def to_reading(agent: HostAgent, metrics: LegacyMetrics, now: datetime) -> tuple[SystemMetrics, bytes]:

@@ -36,7 +36,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
-from nanny_ops.protocol.legacy import NANNYAGENT
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,

@@ -11,9 +11,9 @@ from nanny_ops.control.services import script as scripts
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.example_address import WHY, is_example
 from nanny_ops.protocol.feature import FEATURES, HOOKS, PROBES, PROTECTION, PRUNE, QEMU, SCRIPT_OPTIONS, START_STOPPED
-from nanny_ops.protocol.legacy import NANNYAGENT
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
     OPTIONS,

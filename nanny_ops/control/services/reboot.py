@@ -25,9 +25,9 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
-from nanny_ops.protocol.legacy import NANNYAGENT
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.proxmox import LxcReport

@@ -12,8 +12,8 @@ from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
-from nanny_ops.protocol.legacy import NANNYAGENT
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.reboot import RebootRequest

@@ -22,8 +22,8 @@ from nanny_ops.control.store.selection import GuestSummary
 from nanny_ops.control.store.upkeep import Upkeep, host_key
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.dialect import API_V1
 from nanny_ops.protocol.feature import QEMU
-from nanny_ops.protocol.legacy import API_V1
 from nanny_ops.protocol.patch import PatchRequest
 
 #: The author of scheduled scans.

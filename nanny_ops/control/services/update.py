@@ -15,7 +15,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.release import Release
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
-from nanny_ops.protocol.legacy import NANNYAGENT
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.realtime import UPDATE_OPERATIONS
 from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult

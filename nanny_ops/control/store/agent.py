@@ -8,7 +8,7 @@ from sqlalchemy import ColumnElement, bindparam, insert, select, update
 
 from nanny_ops.control.store.tables import agents
 from nanny_ops.control.store.transaction import Tx, has_prefix, total_of
-from nanny_ops.protocol.legacy import API_V1, Dialect
+from nanny_ops.protocol.dialect import API_V1, Dialect
 
 #: Update the time of an agent's last report: parameters ``agent`` and ``seen`` (microseconds), for ``Database.append``.
 SEEN = update(agents).where(agents.c.id == bindparam("agent")).values(last_seen=bindparam("seen"))

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.legacy import action, metrics, order
+from nanny_ops.control.legacy.metrics import LegacyMetrics, LegacySystem
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.order_kind import record_of as record
@@ -20,7 +21,7 @@ from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
-from nanny_ops.protocol.legacy import NANNYAGENT, LegacyMetrics, LegacySystem
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.patch import PackageChange, PatchRequest
 
 AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1", dialect=NANNYAGENT)

@@ -25,9 +25,9 @@ from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, TargetBusy, ValidationFailed
 from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
-from nanny_ops.protocol.legacy import NANNYAGENT
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.reboot import RebootRequest, RebootResult
 from tests.unit.control.services.test_operation import order

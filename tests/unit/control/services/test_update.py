@@ -20,7 +20,7 @@ from nanny_ops.control.store.database import Database, sqlite_url
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound
 from nanny_ops.protocol.clock import micros
-from nanny_ops.protocol.legacy import NANNYAGENT
+from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.update import UpdateRequest, UpdateResult
 from tests.unit.control.sqlite_store import with_store
