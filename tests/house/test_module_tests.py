@@ -77,6 +77,7 @@ ELSEWHERE = {
     "lab.pve.call": "unit/lab/pve/test_access.py",
     "machine.proxmox.cluster": "unit/machine/proxmox/test_sections.py",
     "protocol.audit": "integration/control/test_audit_api.py",
+    "protocol.dialect": "unit/control/services/test_capability.py",
     "protocol.guest": "unit/machine/proxmox/test_row_odd.py",
     "protocol.node": "unit/machine/proxmox/test_row_odd.py",
     "protocol.notification": "integration/control/test_cli_notification.py",

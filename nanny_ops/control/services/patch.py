@@ -19,6 +19,7 @@ from nanny_ops.control.services import (
 )
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
+from nanny_ops.control.services.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind, waiting_for
 from nanny_ops.control.services.order_target import Target
 from nanny_ops.control.services.principal import Person
@@ -36,7 +37,6 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
-from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
@@ -82,7 +82,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = _without({**{name: getattr(request, name) for name in SPEC_FIELDS}, **options.to_stored(request)}, held)
         if request.as_shown:
             spec["as_shown"] = request.as_shown
-        if agent.dialect == NANNYAGENT:
+        if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(spec)
         script = _choose_script(tx, agent, target, request.script_id)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]

@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from nanny_ops.control.services import script as scripts
+from nanny_ops.control.services.capability import supports
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.example_address import WHY, is_example
 from nanny_ops.protocol.feature import FEATURES, HOOKS, PROBES, PROTECTION, PRUNE, QEMU, SCRIPT_OPTIONS, START_STOPPED
 from nanny_ops.protocol.patch import PatchRecord, script_argv
@@ -73,9 +73,7 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
 
 def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
     """Raise Conflict unless the agent supports everything that an order needs."""
-    # An agent of the older dialect accepts whatever fits into its one argument.
-    capable = {SCRIPT_OPTIONS} if agent.dialect == NANNYAGENT else set(agent.features)
-    missing = {name: subject for name, subject in needed(options, target).items() if name not in capable}
+    missing = {name: subject for name, subject in needed(options, target).items() if not supports(agent, name)}
     if missing:
         raise Conflict(
             f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot do this: "
@@ -101,9 +99,9 @@ def script_arguments(spec: Mapping[str, Any]) -> list[str]:
 
 
 def require_one_argument(spec: Mapping[str, Any]) -> None:
-    """Raise ValidationFailed for an order that needs more than the one argument that older agents pass to a script.
+    """Raise ValidationFailed for an order whose script needs more than one argument.
 
-    They would drop an exclusion, and upgrade too much.
+    An agent that passes only one would drop an exclusion, and upgrade too much.
     """
     if len(script_arguments(spec)) > 1:
         raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")

@@ -13,6 +13,7 @@ from typing import Any
 
 from nanny_ops.control.services import lease, order_target, policy
 from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services.capability import VM_REBOOT, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
 from nanny_ops.control.services.order_target import Target
 from nanny_ops.control.services.principal import Person
@@ -25,7 +26,6 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
-from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.operation import Outcome, Status
@@ -56,10 +56,10 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     def draft(self, tx: Tx, person: Person, agent: Agent, request: RebootRequest, now: datetime) -> Draft:
         """Check a request and return its draft. Raises Conflict, ValidationFailed."""
         del person
-        if agent.dialect != NANNYAGENT and REBOOT not in agent.features:
+        if not supports(agent, REBOOT):
             raise Conflict(UNSUPPORTED.format(agent.hostname, agent.version or "unknown"), features=[REBOOT])
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
-        if agent.dialect == NANNYAGENT and target.name.startswith("qemu:"):
+        if target.name.startswith("qemu:") and not supports(agent, VM_REBOOT):
             raise ValidationFailed(f"vmid: {CONTAINERS}", field="vmid")
         policy.require_allowed(tx, agent, self.name, target.vmid, now)
         _require_no_other(tx, agent, target)

@@ -7,12 +7,12 @@ from typing import Any
 from nanny_ops.control.services import order, preview
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
+from nanny_ops.control.services.capability import APPROVED_PLANS, supports
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
@@ -26,7 +26,7 @@ def draft(
     """Return the order for a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     if (agent := machine.agent) is None:
         raise Conflict(f"No agent runs on its node {machine.node}.")
-    if agent.dialect == NANNYAGENT and request.approvers:
+    if request.approvers and not supports(agent, APPROVED_PLANS):
         raise Conflict(f"The agent on {agent.hostname} cannot be limited to an approved plan; replace it.")
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
     vmid = machine.target.replace(":", "-") if machine.guest else ""

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.services import order, upkeep
 from nanny_ops.control.services.agent import is_silent
+from nanny_ops.control.services.capability import SCHEDULED_SCAN, supports
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import selection, team
@@ -22,7 +23,6 @@ from nanny_ops.control.store.selection import GuestSummary
 from nanny_ops.control.store.upkeep import Upkeep, host_key
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp
-from nanny_ops.protocol.dialect import API_V1
 from nanny_ops.protocol.feature import QEMU
 from nanny_ops.protocol.patch import PatchRequest
 
@@ -91,7 +91,7 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     capable = [
         agent
         for agent in enrolled
-        if agent.status != "revoked" and agent.dialect == API_V1 and not is_silent(agent, now)
+        if agent.status != "revoked" and supports(agent, SCHEDULED_SCAN) and not is_silent(agent, now)
     ]
     nodes = {agent_id: place for place, agent_id in selection.reporting(tx, [team_id]).items()}
     running: dict[tuple[str, str], list[GuestSummary]] = {}

@@ -4,6 +4,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.services import policy
+from nanny_ops.control.services.capability import SELF_UPDATE, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.release import named
@@ -15,7 +16,6 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.release import Release
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
-from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.realtime import UPDATE_OPERATIONS
 from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult
@@ -36,8 +36,8 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
     def draft(self, tx: Tx, person: Person, agent: Agent, request: UpdateRequest, now: datetime) -> Draft:
         """Check a request and return its draft. Raises NotFound, Conflict."""
         del person
-        if agent.dialect == NANNYAGENT:
-            raise Conflict("Agents of the older dialect cannot update themselves; install this one in their place.")
+        if not supports(agent, SELF_UPDATE):
+            raise Conflict(f"The agent on {agent.hostname} cannot update itself; install nanny-agent in its place.")
         policy.require_allowed(tx, agent, self.name, None, now)
         release = _find_release(tx, agent, request.release_id)
         for other in rows.open_of(tx, agent.id):
