@@ -83,17 +83,26 @@ def reads_flat(request: Request) -> bool:
 
 
 def is_flat(scope: Scope) -> bool:
-    """Return whether the route of a request declares flat errors."""
-    if OPERATOR_PATHS.match(scope["path"]):  # /api/agent/message also looks like /api/agent/{agent_id}
-        return False
+    """Return whether the route of a request declares flat errors; if none has matched, the routes of its path."""
+    route = scope.get("route")
+    if isinstance(route, APIRoute) and scope["method"] in (route.methods or ()):  # a 405 also has a route
+        return _declares_flat(route)
     return "app" in scope and scope["app"].state.flat_errors.fullmatch(scope["path"]) is not None
 
 
 def flat_addresses(routers: Iterable[APIRouter]) -> re.Pattern[str]:
     """Return a matcher for the paths of routes that declare flat errors."""
-    routes = [route for router in routers for route in router.routes]
-    declared = {route.path for route in routes if isinstance(route, APIRoute) and FLAT.keys() <= route.responses.keys()}
-    return re.compile("|".join(re.sub(r"\\{\w+\\}", "[^/]+", re.escape(path)) for path in sorted(declared)))
+    routes = [route for router in routers for route in router.routes if isinstance(route, APIRoute)]
+    declared = {route.path for route in routes if _declares_flat(route)}
+    pattern = "|".join(re.sub(r"\\{\w+\\}", "[^/]+", re.escape(path)) for path in sorted(declared))
+    # A fixed path wins over a parameter: /api/agent/message is not /api/agent/{agent_id}.
+    fixed = {route.path for route in routes if not route.param_convertors} - declared
+    exceptions = "".join(f"(?!{re.escape(path)}$)" for path in sorted(fixed) if re.fullmatch(pattern, path))
+    return re.compile(f"{exceptions}(?:{pattern})")
+
+
+def _declares_flat(route: APIRoute) -> bool:
+    return FLAT.keys() <= route.responses.keys()
 
 
 def flat(error: NannyError, trace: str, at: datetime) -> dict[str, Any]:

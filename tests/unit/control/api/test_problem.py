@@ -7,10 +7,11 @@ import pytest
 from fastapi import FastAPI
 from fastapi.dependencies.models import Dependant
 from fastapi.routing import APIRoute
+from fastapi.testclient import TestClient
 from starlette.requests import Request
 
 from nanny_ops.control.api import state
-from nanny_ops.control.api.problem import check_choice, flat_addresses, from_validation, reads_flat
+from nanny_ops.control.api.problem import FLAT, check_choice, flat_addresses, from_validation, reads_flat
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import BadRequest, UnknownAction, ValidationFailed
 from tests.routers import ROUTERS
@@ -32,6 +33,7 @@ def request(path: str, **state: Any) -> Request:
         ("/api/agent", True),
         ("/api/agent/agent-1", True),
         ("/api/agent/agent-1/metrics", False),
+        ("/api/agent/message", False),
         ("/api/auth", True),
         ("/api/auth/login", False),
         ("/api/agents", False),
@@ -49,6 +51,22 @@ def request(path: str, **state: Any) -> Request:
 )
 def test_a_route_declares_the_form_of_its_errors(path: str, flat: bool) -> None:
     assert reads_flat(request(path)) is flat
+
+
+@pytest.mark.parametrize(("path", "flat"), [("/api/threads", True), ("/api/realtime", False)])
+def test_the_matched_route_decides_whatever_its_address(path: str, flat: bool) -> None:
+    matched = request(path)
+    matched.scope["route"] = APIRoute(path, lambda: None, responses=FLAT if flat else {})
+    assert reads_flat(matched) is flat
+    matched.scope["method"] = "PUT"
+    assert reads_flat(matched) is not flat
+
+
+def test_routes_that_share_an_address_keep_their_own_forms(fleet: TestClient) -> None:
+    del fleet.headers["Authorization"]
+    assert "error_description" in fleet.get("/api/agent/message").json()
+    assert "code" in fleet.post("/api/agent/message", json={}).json()["error"]
+    assert "code" in fleet.put("/api/agent/message").json()["error"]
 
 
 def callers(dependant: Dependant) -> Iterator[object]:
