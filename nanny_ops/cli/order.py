@@ -38,14 +38,14 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "when": ("created_at", age),
 }
-#: Removals of snapshots are placed by ``nanny-ops snapshot prune``: one request may create many orders.
+#: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
 OrderId = Annotated[str, id_argument("ORDER", "orders")]
 
 
 @app.command("run")
 def run(
-    kind: Annotated[str, typer.Argument(metavar="KIND", help=f"{', '.join(PLACEABLE)}.")],
+    kind: Annotated[str, typer.Argument(metavar="KIND", help=f"One of {', '.join(PLACEABLE)}.")],
     host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
     guest: Annotated[str, typer.Option(help="A guest's number, of the agent on its node unless named.")] = "",
     fields: Annotated[
@@ -54,7 +54,7 @@ def run(
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end; 1 unless it succeeds.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Place an order of any kind."""
+    """Place an order for one host or guest."""
     given = dict(map(read_field, fields))
     for name, argument in {"kind": "KIND", "agent_id": "HOST", **({"vmid": "--guest"} if guest else {})}.items():
         if name in given:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, make_dataclass
 from typing import Annotated, Any, Literal, Union
 
 from fastapi import APIRouter, Body, Depends, Header, Query, Response
-from pydantic import Field
+from pydantic import BeforeValidator, Discriminator
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api.page import Listed, Page, Paging
@@ -23,6 +23,7 @@ from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import operation as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult, OrderResultAnswer
 from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
@@ -193,13 +194,25 @@ CREATE_RESPONSES: Responses = {
         "or the key was used for another request"
     },
 }
-PLACEABLE = [name for name in kinds.NAMES if kinds.find(name).placeable]
+PLACEABLE = [name for name in kinds.NAMES if not kinds.find(name).placed_by]
+
+
+def _require_placeable(body: Any) -> Any:
+    """Return the body. Raises ValidationFailed for a kind that another route places, and names that route."""
+    name = body.get("kind") if isinstance(body, dict) else None
+    if name in kinds.NAMES and name not in PLACEABLE:
+        problem = f"an order of the kind {name} is placed by {kinds.find(name).placed_by}."
+        raise ValidationFailed(f"kind: {problem}", field="kind", fields=[{"field": "kind", "problem": problem}])
+    return body
+
+
 #: A request for an order of one of these kinds, which its field ``kind`` names.
 NewOrder: Any = Annotated[
     Union[  # noqa: UP007
         tuple(strict(kinds.find(name).request, f"New{name.title()}", kind=Literal[name]) for name in PLACEABLE)
     ],
-    Field(discriminator="kind"),
+    Discriminator("kind"),
+    BeforeValidator(_require_placeable),
 ]
 
 
@@ -207,7 +220,7 @@ NewOrder: Any = Annotated[
 async def create_order(
     body: NewOrder, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> Order:
-    """Place an order of any kind but prune and playbook; needs the role operator."""
+    """Place an order for one host or guest; needs the role operator. Kinds not listed have routes of their own."""
     request = kinds.find(body.kind).request(**{name: value for name, value in vars(body).items() if name != "kind"})
     operation, new = await place_order(control, person, body.kind, request, idempotency_key)
     response.status_code = 201 if new else 200

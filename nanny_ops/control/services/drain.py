@@ -21,7 +21,7 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
     name = "drain"
     noun = "drain order"
     request, result = DrainSpec, DrainResult
-    placeable = False
+    placed_by = "a maintenance: POST /api/maintenances or 'nanny-ops node patch run'"
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: DrainSpec, now: datetime) -> Draft:
         """Check the agent and its policy. Raises Conflict, ValidationFailed."""

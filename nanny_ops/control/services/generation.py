@@ -43,6 +43,7 @@ class GenerationKind(JobKind):
     name: AnyKind = "generation"
     noun = "generation job"
     id_prefix = "gen"
+    placed_by = "POST /api/generation/content or /api/generation/logs"
     hidden = frozenset({"request", "issues"})
 
     def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:

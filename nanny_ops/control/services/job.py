@@ -27,9 +27,7 @@ FLEET = "fleet"
 
 
 class JobKind(OrderKind[OrderRequest, OrderResult, Order]):
-    """A kind of job."""
-
-    placeable = False
+    """A kind of job; each has a route of its own, which ``placed_by`` names."""
 
     def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
         """Cancel a job at once."""

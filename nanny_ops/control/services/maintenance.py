@@ -57,7 +57,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
     name = "maintenance"
     noun = "maintenance"
     request, response = MaintenanceRequest, Maintenance
-    placeable = False
+    placed_by = "POST /api/maintenances or 'nanny-ops node patch run'"
 
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
         """Handle the result of the current step and order the next one."""

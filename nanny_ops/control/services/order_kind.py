@@ -62,8 +62,8 @@ class OrderKind(Generic[Request, Result, Response]):
     lifetime = timedelta(days=1)
     #: Why a running order cannot be cancelled; empty if it can.
     uncancellable = ""
-    #: Whether ``POST /api/orders`` places such orders.
-    placeable = True
+    #: The route and the command that place such orders, if ``POST /api/orders`` does not.
+    placed_by = ""
     #: Fields of the spec that ``/api/orders`` does not show.
     hidden: frozenset[str] = frozenset()
 

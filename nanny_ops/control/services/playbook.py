@@ -20,7 +20,7 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
     noun = id_prefix = "run"
     request = PlaybookRunRequest
     response = PlaybookRun
-    placeable = False
+    placed_by = "POST /api/playbook-runs or 'nanny-ops playbook run'"
     hidden = frozenset({"digest", "fingerprint", "host_keys"})
 
     def authorize(self, person: Person, team_id: str) -> None:

@@ -57,7 +57,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     noun = "removal of snapshots"
     request, result, response = PruneRequest, PruneResult, Prune
     channel = PRUNE_OPERATIONS
-    placeable = False
+    placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
     uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
 
     def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:

@@ -35,7 +35,7 @@ class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
     name = "rollout"
     noun = "rollout"
     request = RolloutRequest
-    placeable = False
+    placed_by = "POST /api/rollouts or 'nanny-ops rollout start'"
 
     def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
         """Advance by one step."""

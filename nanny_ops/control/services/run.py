@@ -40,6 +40,7 @@ class RunKind(JobKind):
     """Runs of the assistant."""
 
     name = "run"
+    placed_by = "POST /api/agent/run_agent or 'nanny-ops ask'"
     noun = "run"
     hidden = frozenset({"rights"})
 

@@ -41,6 +41,7 @@ class SyntheticKind(generation.GenerationKind):
     name = "synthetic"
     noun = "synthetic data job"
     id_prefix = "synth"
+    placed_by = "POST /api/synthetic/generate"
 
 
 KIND = SyntheticKind()

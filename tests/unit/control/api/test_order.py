@@ -1,13 +1,18 @@
 """Orders of every kind at one address, and each kind's own addresses for the same orders."""
 
+import re
 from datetime import datetime
-from typing import Any
+from typing import Any, get_args
 
 import pytest
+from fastapi.routing import APIRoute
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.api.order import strict
+from nanny_ops.cli import order as order_cli
+from nanny_ops.control.api.order import PLACEABLE, strict
+from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
+from tests.routers import ROUTERS
 from tests.unit.control.api.conftest import Command
 from tests.unit.control.services.test_playbook_run import OK, end, place
 
@@ -48,6 +53,8 @@ def test_a_key_returns_the_same_order_whatever_its_kind(fleet: TestClient) -> No
         ({"kind": "reboot", "vmdi": 100}, "vmdi: is not a field of this request."),
         ({"kind": "reboot", "timeout_seconds": "x"}, "timeout_seconds: Input should be a valid integer"),
         ({"kind": "nonsense"}, "kind: 'nonsense' is not one of "),
+        ({"kind": "rollout"}, "is placed by POST /api/rollouts or 'nanny-ops rollout start'."),
+        ({"kind": ["rollout"]}, "is not one of "),
         ({"kind": "rebot"}, "Did you mean 'reboot'?"),
         ({"vmid": 100}, "kind: Field required"),
     ],
@@ -58,6 +65,17 @@ def test_a_wrong_field_is_named_as_it_was_sent(fleet: TestClient, wrong: dict[st
     error = answer.json()["error"]
     assert message in error["message"]
     assert error["message"].startswith(f"{error['details']['field']}: ")
+
+
+def test_a_kind_that_is_placed_elsewhere_is_refused_with_its_route(fleet: TestClient) -> None:
+    routes = {route.path for router in ROUTERS for route in router.routes if isinstance(route, APIRoute)}
+    assert set(PLACEABLE) == set(order_cli.PLACEABLE)
+    for kind in set(get_args(AnyKind)) - set(PLACEABLE):
+        answer = fleet.post("/api/orders", json={"kind": kind, "agent_id": "a1"})
+        named = set(re.findall(r"/api/[\w/-]+", answer.json()["error"]["message"]))
+        assert answer.status_code == 422
+        assert named
+        assert named <= routes
 
 
 def test_a_body_that_is_not_declared_as_json_says_which_header_is_missing(fleet: TestClient) -> None:
