@@ -160,8 +160,8 @@ class JobContract:
         try:
             bench.ask(StartJob(job=forged))
             word = outcome(wait(bench, JobPhase.DONE))
-        except VerbRefused as wrong:
-            word = str(wrong.details["outcome"])
+        except VerbRefused as error:
+            word = str(error.details["outcome"])
         assert word == "signature_invalid"
         bench.sh(f"[ ! -e {bench.folder}/mark ]")
 

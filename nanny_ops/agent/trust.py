@@ -154,8 +154,8 @@ class Trust:
             check = next(rules)
             while True:
                 check = rules.send(await self._is_valid(check.key, check.message, check.signature))
-        except StopIteration as end:
-            learned: list[TrustedKey] = end.value
+        except StopIteration as error:
+            learned: list[TrustedKey] = error.value
             return learned
 
     async def _is_valid(self, key: TrustedKey, message: bytes, signature: str) -> bool:

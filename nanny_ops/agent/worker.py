@@ -153,8 +153,8 @@ class Worker:
                 or self._unexpected_errors[order_id] >= MAX_UNEXPECTED_ERRORS
             ):
                 self._spool.finish(order_id, Finding(outcome=Outcome.AGENT_ERROR, reason=reason))
-        except SpoolError as also:
-            log.error("event=not_written operation=%s reason=%r", order_id, also.message)
+        except SpoolError as spool_error:
+            log.error("event=not_written operation=%s reason=%r", order_id, spool_error.message)
 
     async def _process(self, order_id: str) -> None:
         while True:
@@ -166,11 +166,11 @@ class Worker:
             session = OrderSession(order, self._context, self._spool, self._cancelled[order_id], self._make_claim)
             try:
                 finding = order.finding or await self._run_to_result(session, operation)
-            except Deferred as later:
+            except Deferred as error:
                 log.info(
-                    "event=order_deferred operation=%s seconds=%.0f reason=%r", order_id, later.seconds, str(later)
+                    "event=order_deferred operation=%s seconds=%.0f reason=%r", order_id, error.seconds, str(error)
                 )
-                await self._pause(order_id, later.seconds)
+                await self._pause(order_id, error.seconds)
                 continue
             if finding is not None:
                 await self._deliver(session, operation, finding)
@@ -196,11 +196,11 @@ class Worker:
                 await turn
                 async with self._slots if operation.acknowledged else contextlib.nullcontext():
                     finding = await operation.execute(order, session)
-        except Refused as refusal:
-            finding = refusal.finding
-        except Withdrawn as withdrawn:
-            log.info("event=order_dropped operation=%s reason=%r", order.id, str(withdrawn))
-            self._end(order.id, State.DROPPED, str(withdrawn))
+        except Refused as error:
+            finding = error.finding
+        except Withdrawn as error:
+            log.info("event=order_dropped operation=%s reason=%r", order.id, str(error))
+            self._end(order.id, State.DROPPED, str(error))
             return None
         try:
             self._spool.finish(order.id, finding)

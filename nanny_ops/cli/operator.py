@@ -194,12 +194,12 @@ def main() -> None:
         reported = missing_extra.advice(error, "control")
         sys.stderr.write(f"nanny-ops: This {reported}; or sign in to a control plane: nanny-ops login\n")
         sys.exit(2)
-    except NannyError as problem:
-        message = with_option_names(problem.message, problem.details, sys.argv[1:], typer.main.get_command(app))
-        sys.stderr.write(f"nanny-ops: {message}{advice(problem)}\n")
-        sys.exit(exit_code(problem, OPERATOR))
-    except OSError as problem:  # a folder that cannot be made, a disk that is full
-        sys.stderr.write(f"nanny-ops: {problem.filename or 'system'}: {problem.strerror or problem}.\n")
+    except NannyError as error:
+        message = with_option_names(error.message, error.details, sys.argv[1:], typer.main.get_command(app))
+        sys.stderr.write(f"nanny-ops: {message}{advice(error)}\n")
+        sys.exit(exit_code(error, OPERATOR))
+    except OSError as error:  # a folder that cannot be made, a disk that is full
+        sys.stderr.write(f"nanny-ops: {error.filename or 'system'}: {error.strerror or error}.\n")
         sys.exit(1)
 
 

@@ -349,8 +349,8 @@ def read_secret(name: str, file: str, key: str) -> str:
     read = _secret_key if key == "secret_key" else text_file.value
     try:
         value = read(Path(file).read_bytes()).strip()
-    except OSError as problem:
-        raise SettingsError(f"{name}: cannot read {file}: {problem.strerror}.") from problem
+    except OSError as error:
+        raise SettingsError(f"{name}: cannot read {file}: {error.strerror}.") from error
     except ValueError as error:
         raise SettingsError(f"{name}: cannot read {file}: {error}.") from error
     if not value:  # an empty value would select another database or key

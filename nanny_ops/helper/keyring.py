@@ -76,8 +76,8 @@ class Keyring:
             check = next(rules)
             while True:
                 check = rules.send(self._is_valid(check))
-        except StopIteration as end:
-            learned: list[TrustedKey] = end.value
+        except StopIteration as error:
+            learned: list[TrustedKey] = error.value
         except ValidationFailed as error:
             raise VerbRefused(error.message) from error
         if learned != known:

@@ -69,12 +69,12 @@ def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
             output = _rollback(client, path, call)
         else:
             output = client.run_task(method, path + below.format(snapname=call.words[-1]), parameters)
-    except ApiError as declined:
-        if declined.errors:
-            raise grammar.wrong_parameters(call.command, declined.errors) from declined
+    except ApiError as error:
+        if error.errors:
+            raise grammar.wrong_parameters(call.command, error.errors) from error
         raise
-    except TaskFailed as failed:
-        print("".join(f"{line}\n" for line in failed.output), end="")
+    except TaskFailed as error:
+        print("".join(f"{line}\n" for line in error.output), end="")
         raise
     print("".join(f"{line}\n" for line in output), end="")
 

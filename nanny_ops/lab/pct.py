@@ -127,12 +127,12 @@ def main(arguments: list[str]) -> int:
     node = Node(Path(arguments[0]), arguments[1], arguments[2])
     try:
         perform(node, PCT.parse(arguments[3:], node.lookup))
-    except Refused as refused:
+    except Refused as error:
         sys.stdout.flush()
-        print(refused.text, file=sys.stderr)
-        return refused.code
-    except CopyFailed as failed:
-        print(failed, file=sys.stderr)
+        print(error.text, file=sys.stderr)
+        return error.code
+    except CopyFailed as error:
+        print(error, file=sys.stderr)
         return 0
     except MachineError as error:
         print(error.message, file=sys.stderr)

@@ -52,12 +52,12 @@ def perform(client: LabClient, command: str, path: str, parameters: dict[str, An
     """Make one call and print its answer. Raises Refused."""
     try:
         data = client.ask(METHODS[command], quote(path, safe="/:@!"), parameters)
-    except ApiError as declined:
-        if declined.status == 501:
-            raise Refused(f"No '{command}' handler defined for '{path}'", 1) from declined
-        if declined.errors:
-            reported = "".join(f"{name}: {text}\n" for name, text in sorted(declined.errors.items()))
-            raise Refused(f"400 Parameter verification failed.\n{reported}{usage(command)}") from declined
+    except ApiError as error:
+        if error.status == 501:
+            raise Refused(f"No '{command}' handler defined for '{path}'", 1) from error
+        if error.errors:
+            reported = "".join(f"{name}: {text}\n" for name, text in sorted(error.errors.items()))
+            raise Refused(f"400 Parameter verification failed.\n{reported}{usage(command)}") from error
         raise
     if isinstance(data, str) and data.startswith("UPID:"):
         _follow(client, data)
@@ -69,9 +69,9 @@ def _follow(client: LabClient, upid: str) -> None:
     """Wait for a task, print its name and, on stderr, its failure, which does not affect the exit code."""
     try:
         output = client.finish(upid)
-    except TaskFailed as failed:
-        output = failed.output
-        print(failed.text, file=sys.stderr)
+    except TaskFailed as error:
+        output = error.output
+        print(error.text, file=sys.stderr)
     print("".join(f"{line}\n" for line in output) + upid)
 
 

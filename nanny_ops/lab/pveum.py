@@ -64,10 +64,10 @@ def perform(client: LabClient, call: Call) -> str:
     target = path.format(**{name: quote(value, safe="@!") for name, value in given.items()})
     try:
         answer = client.ask(method, target, parameters)
-    except ApiError as declined:
-        if declined.errors:
-            raise PVEUM.wrong_parameters(call.command, declined.errors) from declined
-        if "cfs-lock" in declined.text:
+    except ApiError as error:
+        if error.errors:
+            raise PVEUM.wrong_parameters(call.command, error.errors) from error
+        if "cfs-lock" in error.text:
             print("trying to acquire cfs lock 'file-user_cfg' ...\n" * LOCK_TRIES, end="", file=sys.stderr)
         raise
     return written(answer, call.options.get("output-format", "text"))

@@ -61,10 +61,10 @@ def _execute(client: LabClient, call: Call) -> None:
         body["input-data"] = sys.stdin.read()
     try:
         pid = client.ask("POST", f"{_agent(client, call)}/exec", body)["pid"]
-    except ApiError as declined:
-        if declined.status != WORKER_DIED:
+    except ApiError as error:
+        if error.status != WORKER_DIED:
             raise
-        raise Refused(MISSING.format(call.rest[0]), 29) from declined
+        raise Refused(MISSING.format(call.rest[0]), 29) from error
     until = time.monotonic() + float(call.options["timeout"])
     while call.options["synchronous"] == "1":
         status = client.ask("GET", f"{_agent(client, call)}/exec-status", {"pid": pid})

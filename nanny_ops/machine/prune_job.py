@@ -147,8 +147,8 @@ def _await_idle(pve: PveGuest, pace: Pace) -> None:
     """Wait for locks and tasks of the guest, for a bounded time. Raises StepFailed, ProxmoxError."""
     try:
         power.await_idle(pve.api, pve.find(), BUSY, pace=pace)
-    except GuestLocked as busy:
-        raise StepFailed(Outcome.BLOCKED, f"{busy.message} Nothing was removed.") from busy
+    except GuestLocked as error:
+        raise StepFailed(Outcome.BLOCKED, f"{error.message} Nothing was removed.") from error
 
 
 def _children(name: str, existing: dict[str, Snapshot]) -> str:

@@ -132,10 +132,10 @@ class Supervisor:
             stack.enter_context(hold(jobs_dir, job.job_id, job.vmid))
             if not started:
                 target_busy.require_free(jobs_dir, job, target_busy.without_supervisor)
-        except VerbRefused as busy:
+        except VerbRefused as error:
             if started:
-                self._log(busy)
-            return busy.message
+                self._log(error)
+            return error.message
         return ""
 
     def _run_script(self, job: ScriptJob, journal: Journal, stack: ExitStack, *, started: bool) -> JobResult:

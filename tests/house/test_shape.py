@@ -3,7 +3,7 @@
 import ast
 import statistics
 
-from tests.house.tree import PACKAGE, ROOT, Module, modules
+from tests.house.tree import PACKAGE, ROOT, Module, module_at, modules, tracked_files
 
 LONGEST_MODULE = 400
 LONGEST_FUNCTION = 60
@@ -18,6 +18,18 @@ MODULES = modules()
 def test_no_module_is_too_long() -> None:
     long = {m.name: lines for m in MODULES if (lines := len(m.text.splitlines())) > LONGEST_MODULE}
     assert not long, f"find the noun that wants its own file: {long}"
+
+
+def test_exception_variables_are_named_error() -> None:
+    paths = [path for path in tracked_files() if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests")]
+    found = [
+        f"{path.relative_to(ROOT)}:{node.lineno} {node.name}"
+        for path in paths
+        if "except" in module_at(path).text
+        for node in module_at(path).statements
+        if isinstance(node, ast.ExceptHandler) and node.name and node.name.rpartition("_")[2] != "error"
+    ]
+    assert not found, "name it error, or <what>_error where that name is taken"
 
 
 def test_functions_are_short() -> None:

@@ -60,8 +60,8 @@ async def _run(
 
     try:
         return await run(partial(attempt, final=False))
-    except _PolicyRefusal as doubted:
-        await _await_policies(control, doubted.reported_at)
+    except _PolicyRefusal as error:
+        await _await_policies(control, error.reported_at)
     return await run(partial(attempt, final=True))
 
 

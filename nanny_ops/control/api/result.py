@@ -130,11 +130,11 @@ def read_metadata(text: bytes) -> ResultMetadata:
     """Check the part ``metadata``. Raises ValidationFailed that names the field."""
     try:
         return METADATA.validate_json(text)
-    except ValidationError as problem:
-        errors = problem.errors(include_url=False, include_input=False, include_context=False)
+    except ValidationError as error:
+        errors = error.errors(include_url=False, include_input=False, include_context=False)
         if errors[0]["type"] == "json_invalid":
             raise ValidationFailed("metadata: is not valid JSON.", field="metadata") from None
-        raise from_validation([{**error, "loc": ("metadata", *error["loc"])} for error in errors]) from None
+        raise from_validation([{**item, "loc": ("metadata", *item["loc"])} for item in errors]) from None
 
 
 class Form:

@@ -214,8 +214,8 @@ def _guest_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRea
     node.estimate_seconds = orders.remaining_seconds(run, node)
     try:
         orders.draft(run, node, "evacuate")
-    except Conflict as forbidden:
-        gates[-1] = gate("guests", [forbidden.message], "failed")
+    except Conflict as error:
+        gates[-1] = gate("guests", [error.message], "failed")
     return gates
 
 

@@ -70,8 +70,8 @@ class Api:
             answer = self._dispatch(answering, request)
         except Unreadable as error:
             return Reply(error.status, error.text, error.body.encode(), content_type="")
-        except Refusal as refusal:
-            return self._refuse(request, refusal, extjs=extjs)
+        except Refusal as error:
+            return self._refuse(request, error, extjs=extjs)
         if isinstance(answer, Raw):
             return Reply(200, "OK", answer.content, answer.content_type, headers=answer.headers)
         body = answer if isinstance(answer, Body) else Body(answer)

@@ -85,8 +85,8 @@ class JobContext:
         try:
             reason = work()
             outcome = "ok"
-        except Skip as skip:
-            outcome, reason = "skipped", str(skip)
+        except Skip as error:
+            outcome, reason = "skipped", str(error)
         except StepFailed as error:
             outcome = "cancelled" if error.problem.outcome is Outcome.CANCELLED else "failed"
             reason = error.problem.reason

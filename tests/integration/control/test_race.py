@@ -72,8 +72,8 @@ class Planes:
             gate.wait(30)
             try:
                 return self.both[place % 2].write_now(work)
-            except NannyError as wrong:
-                return wrong
+            except NannyError as error:
+                return error
 
         with ThreadPoolExecutor(len(works)) as pool:
             return list(pool.map(run, range(len(works)), works))

@@ -28,8 +28,8 @@ def drive(
         while True:
             asked.append(word)
             word = rules.send(hold)
-    except StopIteration as end:
-        return [key.key_id for key in end.value if not key.retired], asked
+    except StopIteration as error:
+        return [key.key_id for key in error.value if not key.retired], asked
 
 
 def test_a_chain_is_followed_link_by_link() -> None:

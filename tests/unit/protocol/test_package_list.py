@@ -89,8 +89,8 @@ def test_every_list_comes_back_whole(before, packages, after):
 def outcome_of(data):
     try:
         return parse(data)
-    except ValueError as wrong:
-        return str(wrong)
+    except ValueError as error:
+        return str(error)
 
 
 @given(st.binary(max_size=300))

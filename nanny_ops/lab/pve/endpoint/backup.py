@@ -104,8 +104,8 @@ def _back_up_guest(api: Api, call: Call, worker: Worker, vmid: int, storage: str
         backup.make(_found(api, call.node, vmid))
     except Interrupted:
         return backup.fail(vmid, f"{backup.command} failed: interrupted by signal")
-    except Refusal as refusal:
-        return backup.fail(vmid, refusal.text)
+    except Refusal as error:
+        return backup.fail(vmid, error.text)
     return True
 
 

@@ -29,8 +29,8 @@ def _start(api: Api, call: Call, worker: Worker) -> None:
         worker.log(f"Starting {WORD[guest.kind]} {guest.vmid}")
         try:
             power.start_checked(api, guest, worker)
-        except Refusal as refusal:
-            worker.log(f"Starting {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
+        except Refusal as error:
+            worker.log(f"Starting {WORD[guest.kind]} {guest.vmid} failed: {error.text}")
 
 
 def stop_all(api: Api, call: Call) -> Any:
@@ -48,8 +48,8 @@ def _stop(api: Api, call: Call, worker: Worker) -> None:
         try:
             check_lock(guest)
             power.end(api, guest, worker, timeout, force=call.flag("force-stop", default=True))
-        except Refusal as refusal:
-            worker.log(f"Stopping {WORD[guest.kind]} {guest.vmid} failed: {refusal.text}")
+        except Refusal as error:
+            worker.log(f"Stopping {WORD[guest.kind]} {guest.vmid} failed: {error.text}")
 
 
 def _selected(api: Api, call: Call) -> list[Guest]:

@@ -67,9 +67,9 @@ def _migrate(api: Api, call: Call, worker: Worker) -> None:
 
     try:
         _move(api, call, worker, say)
-    except Refusal as refusal:
-        say(f"ERROR: migration aborted (duration {_span(api.clock() - start_time)}): {refusal.text}")
-        raise Refusal(500, "migration aborted") from refusal
+    except Refusal as error:
+        say(f"ERROR: migration aborted (duration {_span(api.clock() - start_time)}): {error.text}")
+        raise Refusal(500, "migration aborted") from error
     say(f"migration finished successfully (duration {_span(api.clock() - start_time)})")
 
 

@@ -267,8 +267,8 @@ class Tasks:
             outcome = f"WARNINGS: {task.warnings}" if task.warnings else "OK"
         except Interrupted:
             outcome = "received interrupt"
-        except Refusal as refusal:
-            outcome = refusal.text
+        except Refusal as error:
+            outcome = error.text
         except MachineError as error:
             outcome = error.message
         finally:

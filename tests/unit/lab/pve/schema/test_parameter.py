@@ -14,8 +14,8 @@ PRIVILEGES = frozenset({"VM.Audit"})
 def errors(call: str, release: str = "8.4", **given: Value) -> dict[str, str]:
     try:
         verify(table(release).calls[call].parameters, given, PRIVILEGES)
-    except Refusal as refusal:
-        return dict(refusal.errors or {})
+    except Refusal as error:
+        return dict(error.errors or {})
     return {}
 
 

@@ -14,8 +14,8 @@ from tests.unit.lab.pve.pretended import ADMIN, AUDITOR, LIMITED, rights
 def refusal(tree: dict[str, Any], who: str, **given: str) -> str:
     try:
         check(tree, Caller(rights(), who), given)
-    except Refusal as refused:
-        return refused.text
+    except Refusal as error:
+        return error.text
     return ""
 
 

@@ -77,10 +77,10 @@ class ActionModule(ActionBase):
             return to_result("unsupported", cause)
         try:
             ended = run.run(script, _interpreter(script), _arguments(options), options["timeout_seconds"])
-        except Refused as refusal:
-            return to_result(*verdict.refused(refusal.word, refusal.more))
-        except Lost as lost:
-            return to_result("unknown", str(lost))
+        except Refused as error:
+            return to_result(*verdict.refused(error.word, error.more))
+        except Lost as error:
+            return to_result("unknown", str(error))
         try:
             run.clear()
         except NoResponse as error:
@@ -142,8 +142,8 @@ class ActionModule(ActionBase):
                 operation["report"].update(reboot_required=False, reboot_why=[])
                 return True
             reason = "The target was patched, but did not come back from its reboot within %d s." % limit
-        except Refused as refusal:
-            reason = "The target was patched, but cannot reboot: %s" % verdict.refused(refusal.word, refusal.more)[1]
+        except Refused as error:
+            reason = "The target was patched, but cannot reboot: %s" % verdict.refused(error.word, error.more)[1]
         except NoResponse as error:
             reason = "The target was patched, but the reboot request failed: %s" % error
         operation.update(status="failed", outcome="not_rebooted", reason=reason)

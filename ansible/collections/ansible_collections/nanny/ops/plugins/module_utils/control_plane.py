@@ -156,11 +156,11 @@ class ControlPlane:
         for tried in range(1, self._tries + 1):
             try:
                 return self._send_once(method, url, data, sent)
-            except HTTPError as response:
+            except HTTPError as http_error:
                 error, retry, after = (
-                    _refusal(method, path, response),
-                    _may_repeat(response.code, repeat),
-                    _retry_after(response),
+                    _refusal(method, path, http_error),
+                    _may_repeat(http_error.code, repeat),
+                    _retry_after(http_error),
                 )
             except (URLError, OSError, ValueError) as os_error:
                 error, retry, after = self._unreachable(os_error), repeat or _never_sent(os_error), None

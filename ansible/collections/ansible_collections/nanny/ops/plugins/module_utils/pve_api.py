@@ -166,11 +166,11 @@ class Pve:
             return request()
         except ResourceException as error:
             raise Refused(_error_message(method, path, error), error.status_code) from None
-        except requests.exceptions.SSLError as broken:
+        except requests.exceptions.SSLError as error:
             hint = "Its certificate is not trusted: supply it, or the cluster's CA, /etc/pve/pve-root-ca.pem."
-            raise PveError("No answer from %s: %s. %s" % (self.url, _cause(broken), hint)) from None
-        except requests.exceptions.RequestException as broken:
-            raise PveError("No answer from %s: %s." % (self.url, _cause(broken))) from None
+            raise PveError("No answer from %s: %s. %s" % (self.url, _cause(error), hint)) from None
+        except requests.exceptions.RequestException as error:
+            raise PveError("No answer from %s: %s." % (self.url, _cause(error))) from None
 
 
 def _read_certificates(file):
