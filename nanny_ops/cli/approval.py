@@ -15,7 +15,7 @@ WARNING = (
     "registration yourself and the machine shows the same code. An agent can run patches as root there."
 )
 Code = Annotated[str, typer.Argument(metavar="CODE", help="The code that 'nanny-agent register' shows.")]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def approve(

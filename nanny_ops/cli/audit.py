@@ -58,7 +58,7 @@ def export() -> None:
 @app.command("verify")
 def verify(
     after: Annotated[int, typer.Option("--after", min=0, help="Accept the entries up to this number unchecked.")] = 0,
-    contains: Annotated[str, typer.Option("--contains", help="Hash, kept elsewhere, that must be in the log.")] = "",
+    contains: Annotated[str, typer.Option("--contains", help="A hash saved earlier that must be in the log.")] = "",
 ) -> None:
     """Verify the hash chain in the local database; name the first altered entry and exit with 1."""
     # Imported here, since the control plane is not installed on clients.

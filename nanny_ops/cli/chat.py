@@ -33,10 +33,10 @@ FULL_ID_LENGTH, SHORT_ID_LENGTH, SEARCHED = 39, 15, 1000
 PIPE_CAP = 4 * 1024 * 1024
 InThread = Annotated[str, typer.Option("--thread", metavar="THREAD", help="Continue this conversation.")]
 Continue = Annotated[bool, typer.Option("--continue", "-c", help="Continue the latest conversation.")]
-ThreadId = Annotated[str, typer.Argument(metavar="THREAD", help="A conversation's id, or its beginning.")]
+ThreadId = Annotated[str, typer.Argument(metavar="THREAD", help="Conversation id or unique id prefix.")]
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="The run that has proposed the actions.")]
-Steps = Annotated[list[str] | None, typer.Argument(metavar="[STEP]...", help="Only these steps of the plan.")]
-Reason = Annotated[str, typer.Option(help="For the audit log.")]
+Steps = Annotated[list[str] | None, typer.Argument(metavar="STEP...", help="Only these steps of the plan.")]
+Reason = Annotated[str, typer.Option(help="Reason, recorded in the audit log.")]
 COLUMNS: dict[str, Column] = {
     "ID": ("id", lambda whole: whole[:SHORT_ID_LENGTH]),
     "TITLE": "title",

@@ -32,7 +32,7 @@ OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target"})
 @app.command("list")
 def list_events(
     kind: Annotated[str, typer.Option(help="Only this kind (guest.started) or group (guest, node, quorum).")] = "",
-    about: Annotated[str, typer.Option(help="Only about this object: lxc/101, node/pve1 ...")] = "",
+    about: Annotated[str, typer.Option(help="Only about this object, such as lxc/101 or node/pve1.")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,

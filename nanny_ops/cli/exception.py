@@ -35,7 +35,7 @@ def add(
     package: Annotated[str, typer.Argument(help="The package's exact name.")],
     reason: Annotated[str, typer.Option(help="Reason, shown with every order and result.")],
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
-    agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host itself.")] = "",
+    agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
     guest: Annotated[str, typer.Option("--guest", "--vmid", help="Only on this guest: its number or name.")] = "",
     days: Annotated[int, typer.Option(min=0, help="Days until it expires; 0 for never.")] = 0,
     expires_at: Annotated[str, typer.Option(help="Expiry time (UTC, ISO 8601).")] = "",

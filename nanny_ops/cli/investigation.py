@@ -43,12 +43,12 @@ def investigate(
     target: Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")],
     question: Annotated[str, typer.Argument(metavar="QUESTION", help="The problem, such as 'PostgreSQL is slow'.")],
     host: Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")] = False,
-    priority: Annotated[str, choice(get_args(Priority), "Shown with it", "--priority")] = "medium",
+    priority: Annotated[str, choice(get_args(Priority), "Priority, for display only", "--priority")] = "medium",
     timeout: Annotated[
         int,
         typer.Option(min=0, max=MAX_TIMEOUT, help="Seconds until a partial result; 0 for the server's default."),
     ] = 0,
-    watch: Annotated[bool, typer.Option("--watch", help="Wait for the diagnosis; 1 unless it is complete.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Wait for the diagnosis; exit code 1 if incomplete.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Find the cause of a problem of a guest or host."""
@@ -70,7 +70,7 @@ def investigate(
 
 @app.command("list")
 def list_investigations(
-    agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: Annotated[str, choice(STATUSES, "Only with this status", "--status")] = "",
     outcome: OrderOutcome = "",
     as_json: AsJson = False,
@@ -121,7 +121,9 @@ def approve(
     investigation: InvestigationId,
     number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Follow check and order; 1 unless both succeed.")] = False,
+    watch: Annotated[
+        bool, typer.Option("--watch", help="Follow the check and the order; exit code 1 if one fails.")
+    ] = False,
     as_json: AsJson = False,
 ) -> None:
     """Run a proposed action if a new check of the target confirms it."""

@@ -22,7 +22,7 @@ from nanny_ops.protocol.maintenance import MaintenanceAction
 from nanny_ops.protocol.rollout import RebootRule
 
 Key = Annotated[str, id_argument("MAINTENANCE", "maintenances")]
-Nodes = Annotated[list[str], typer.Argument(metavar="NODE")]
+Nodes = Annotated[list[str], typer.Argument(metavar="NODE", help="Names of the nodes.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
 #: Options of ``patch run`` that apply to a node.
 PATCH_OPTIONS = (
@@ -57,9 +57,9 @@ class RawOptions(patch_run.RawOptions):
     ] = None
     parallel: option.Parallel = 2
     migration_timeout: option.MigrationTimeout = "2h"
-    reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
+    reboot_timeout: Annotated[str, typer.Option(help="Timeout of a reboot.", rich_help_panel=PANEL)] = "15m"
     max_wait: Annotated[str, typer.Option(help="Time to wait for a gate.", rich_help_panel=PANEL)] = "15m"
-    until: Annotated[str, typer.Option(help="Deadline for its end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
+    until: Annotated[str, typer.Option(help="Time by which it must end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
 
 
 def with_options(command: Callable[..., None]) -> Callable[..., None]:

@@ -115,7 +115,7 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
         command.add_argument("--force", action="store_true", help="Replace an existing identity.")
         command.add_argument("--name", default="", help="Name to show to the user who approves it.")
     if name in {"register", "trust"}:
-        text = "Settings of the privileged helper, whose keys root pins."
+        text = "Settings file of the privileged helper; used to pin its keys as root."
         command.add_argument("--helper-config", metavar="FILE", help=text)
     if name == "policy":
         add_question(command)
@@ -364,7 +364,10 @@ def _diagnose(settings: Settings, dependencies: Dependencies, options: argparse.
 
 Command = Callable[[Settings, Dependencies, argparse.Namespace], int]
 COMMANDS: dict[str, tuple[Command, str]] = {
-    "register": (_register, "Register this machine with the control plane: a person or an enrolment token allows it."),
+    "register": (
+        _register,
+        "Register this machine with the control plane, by a user's approval or an enrolment token.",
+    ),
     "run": (_run_again, "Run the agent until SIGTERM; with an enrolment token it registers first if necessary."),
     "status": (show_status, "Show the status of this agent; changes nothing and takes at most five seconds."),
     "policy": (show_policy, "Show what this machine's owner allows, or check whether it allows one order."),

@@ -22,17 +22,23 @@ ANY_SCRIPT = "-"
 
 def add_question(command: argparse.ArgumentParser) -> None:
     """Add the options of ``check``."""
-    command.add_argument("action", nargs="?", choices=("show", "check"), default="show", help="show by default.")
+    command.add_argument(
+        "action",
+        nargs="?",
+        choices=("show", "check"),
+        default="show",
+        help="show the policy (default), or check one order.",
+    )
     kinds = get_args(Kind)
     command.add_argument("--operation", choices=kinds, default=PATCH, help="Kind of the order; patch by default.")
     command.add_argument(
         "--mode", choices=("dry-run", "apply"), default="apply", help="Mode of a patch; apply by default."
     )
-    command.add_argument("--target", default=HOST, help="host, or a guest's number; host by default.")
+    command.add_argument("--target", default=HOST, help="Target of the order: host (default) or a guest's number.")
     command.add_argument("--script-sha256", default=ANY_SCRIPT, help="SHA-256 of the script of a patch.")
-    command.add_argument("--at", default="", help="When it would begin (UTC, ISO 8601); now by default.")
+    command.add_argument("--at", default="", help="Start time of the order (UTC, ISO 8601); now by default.")
     command.add_argument("--command", dest="command_name", default="", help="Check a read-only command.")
-    command.add_argument("--commands", action="store_true", help="show: list these commands instead.")
+    command.add_argument("--commands", action="store_true", help="List the commands that a policy can allow.")
 
 
 def show_policy(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:

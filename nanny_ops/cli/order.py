@@ -47,11 +47,11 @@ OrderId = Annotated[str, id_argument("ORDER", "orders")]
 def run(
     kind: Annotated[str, typer.Argument(metavar="KIND", help=f"One of {', '.join(PLACEABLE)}.")],
     host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
-    guest: Annotated[str, typer.Option(help="A guest's number, of the agent on its node unless named.")] = "",
+    guest: Annotated[str, typer.Option(help="The guest's number; without HOST, its node's agent is used.")] = "",
     fields: Annotated[
         list[str], typer.Option("--set", metavar="FIELD=VALUE", help="A field of the request; repeatable.")
     ] = [],  # noqa: B006
-    watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end; 1 unless it succeeds.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow the order; exit code 1 unless it succeeds.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Place an order for one host or guest."""
@@ -76,7 +76,7 @@ def run(
 @app.command("list")
 def list_orders(
     kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
-    agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     batch: Annotated[
         str, typer.Option(help="Only those placed with this batch.", callback=prefix_callback("patch-batches"))
     ] = "",
@@ -110,7 +110,7 @@ def cancel(order: OrderId, as_json: AsJson = False) -> None:
 
 @app.command("watch")
 def watch_order(order: OrderId, as_json: AsJson = False) -> None:
-    """Follow an order of any kind to its end; 1 unless it succeeds."""
+    """Follow an order of any kind to its end; exit code 1 unless it succeeds."""
     with connect() as client:
         _show_end(_follow(client, client.order(order), as_json=as_json), as_json=as_json)
 

@@ -39,11 +39,11 @@ Order = Annotated[str, id_argument("ORDER", "patches")]
 
 @app.command("list")
 def list_patches(
-    agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: OrderStatus = "",
     outcome: OrderOutcome = "",
-    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only this container's.")] = "",
-    mode: Annotated[str, choice(get_args(Mode), "Only of this mode")] = "",
+    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only for this guest.")] = "",
+    mode: Annotated[str, choice(get_args(Mode), "Only in this mode")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:
@@ -108,7 +108,7 @@ def cancel(order: Order, as_json: AsJson = False) -> None:
 def release(order: Order, as_json: AsJson = False) -> None:
     """Release the target of an ended order whose agent can no longer confirm that the script has exited.
 
-    Nothing is ended on the target: make sure that no package manager runs there any more.
+    Nothing is stopped on the target: make sure that no package manager runs there any more.
     """
     with connect() as client:
         operation = client.release_patch(order)

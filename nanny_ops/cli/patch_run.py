@@ -51,7 +51,7 @@ class RawOptions:
     cluster: Annotated[Words, typer.Option(help="In a cluster.", rich_help_panel=TARGETS_PANEL)] = None
     os: Annotated[Words, typer.Option(help="By distribution or family.", rich_help_panel=TARGETS_PANEL)] = None
     kind: Annotated[
-        Words, one_of(("host", "lxc", "qemu"), "By kind; guests by default", rich_help_panel=TARGETS_PANEL)
+        Words, one_of(("host", "lxc", "qemu"), "By kind (guests by default)", rich_help_panel=TARGETS_PANEL)
     ] = None
     security_updates: Annotated[
         bool, typer.Option("--security-updates", help="With known security updates.", rich_help_panel=TARGETS_PANEL)
@@ -84,7 +84,7 @@ class RawOptions:
         str,
         one_of(
             get_args(Conffiles),
-            "Modified config files: keep them, or hold their packages",
+            "Keep modified config files, or hold back their packages",
             rich_help_panel=METHOD_PANEL,
         ),
     ] = "keep"
@@ -121,7 +121,7 @@ class RawOptions:
     ] = ""
     protect: Annotated[
         str,
-        one_of(get_args(Protect), "A way back", rich_help_panel=SAFETY_PANEL),
+        one_of(get_args(Protect), "Snapshot or backup before the patch", rich_help_panel=SAFETY_PANEL),
     ] = "none"
     backup_max_age: Annotated[
         int, typer.Option(min=0, help="Maximum age of a backup, in hours.", rich_help_panel=SAFETY_PANEL)
@@ -131,7 +131,7 @@ class RawOptions:
         int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
     ] = None
     snapshot_max_age: Annotated[
-        int | None, typer.Option(min=0, max=8760, help="Hours to keep them.", rich_help_panel=SAFETY_PANEL)
+        int | None, typer.Option(min=0, max=8760, help="Hours to keep snapshots.", rich_help_panel=SAFETY_PANEL)
     ] = None
     rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=SAFETY_PANEL)] = "auto"
     start_stopped: Annotated[

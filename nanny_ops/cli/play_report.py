@@ -30,7 +30,7 @@ TASKS: dict[str, Column] = {"host": "host", "state": "state", "task": "task", "s
 
 @app.command("list")
 def list_reports(
-    playbook: Annotated[str, typer.Option(help="Only of this playbook.")] = "",
+    playbook: Annotated[str, typer.Option(help="Only for this playbook.")] = "",
     outcome: Annotated[str, choice(PlayOutcome, "Only with this outcome")] = "",
     drift: Annotated[bool, typer.Option("--drift", help="Only checks that would change something.")] = False,
     as_json: AsJson = False,

@@ -47,6 +47,7 @@ RUNS: dict[str, Column] = {
 }
 HOSTS = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ignored")
 Key = Annotated[str, id_argument("RUN", "playbook-runs")]
+Name = Annotated[str, typer.Argument(help="The playbook's name.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it to its end; exit code 1 on failure.")]
 #: Number of host names to show.
 HOSTS_SHOWN = 5
@@ -60,7 +61,7 @@ def list_playbooks(as_json: AsJson = False, limit: Limit = 200) -> None:
 
 
 @app.command("show")
-def show_playbook(name: str, as_json: AsJson = False) -> None:
+def show_playbook(name: Name, as_json: AsJson = False) -> None:
     """Show one playbook with the variables that it takes."""
     with connect() as client:
         found = client.playbook(name)
@@ -75,7 +76,7 @@ def show_playbook(name: str, as_json: AsJson = False) -> None:
 
 @app.command("run")
 def run(
-    name: str,
+    name: Name,
     var: Annotated[
         list[str] | None, typer.Option("--var", "-e", help="NAME=VALUE; the value is JSON or plain text.")
     ] = None,
@@ -123,7 +124,7 @@ def run(
 
 @app.command("runs")
 def runs(
-    playbook: Annotated[str, typer.Option(help="Only of this playbook.")] = "",
+    playbook: Annotated[str, typer.Option(help="Only for this playbook.")] = "",
     status: Annotated[str, choice(RunStatus, "Only with this status")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,

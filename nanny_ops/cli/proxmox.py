@@ -134,7 +134,7 @@ def list_clusters(
 
 
 @cluster.command("show")
-def show_cluster(name: Annotated[str, typer.Argument(help="Its id or name.")], as_json: AsJson = False) -> None:
+def show_cluster(name: Annotated[str, typer.Argument(help="Id or name.")], as_json: AsJson = False) -> None:
     """Show a cluster and the quality of its data."""
     _show("clusters", name, CLUSTER_NAMES, as_json=as_json)
 
@@ -158,7 +158,7 @@ def list_nodes(
 
 @node.command("show")
 def show_node(
-    name: Annotated[str, typer.Argument(help="Its id or name.")],
+    name: Annotated[str, typer.Argument(help="Id or name.")],
     history: History = "",
     since: Since = "",
     until: Until = "",
@@ -174,10 +174,10 @@ def list_guests(
     on_node: OnNode = "",
     name: Named = "",
     kind: Annotated[str, choice(get_args(GuestKind), "Only this kind")] = "",
-    status: Annotated[str, choice(get_args(GuestStatus), "Only with this status: running, stopped, unknown ...")] = "",
+    status: Annotated[str, choice(get_args(GuestStatus), "Only with this status, such as running or stopped")] = "",
     tag: Annotated[str, typer.Option(help="Only with this tag.")] = "",
-    pool: Annotated[str, typer.Option(help="Only of this pool.")] = "",
-    lock: Annotated[str, typer.Option(help="Only with this lock: backup, snapshot, migrate ...")] = "",
+    pool: Annotated[str, typer.Option(help="Only in this pool.")] = "",
+    lock: Annotated[str, typer.Option(help="Only with this lock, such as backup or migrate.")] = "",
     fact: Fact = "",
     gone: Gone = False,
     as_json: AsJson = False,
@@ -193,7 +193,7 @@ def list_guests(
 
 @guest.command("show")
 def show_guest(
-    name: Annotated[str, typer.Argument(help="Its id, number or name.")],
+    name: Annotated[str, typer.Argument(help="Id, number or name.")],
     history: History = "",
     since: Since = "",
     until: Until = "",
@@ -208,7 +208,7 @@ def list_storages(
     in_cluster: InCluster = "",
     on_node: OnNode = "",
     name: Named = "",
-    kind: Annotated[str, typer.Option(help="Only zfspool, dir, nfs ...")] = "",
+    kind: Annotated[str, typer.Option(help="Only this type, such as zfspool, dir or nfs.")] = "",
     status: Annotated[str, choice(get_args(StorageStatus), "Only with this status")] = "",
     full: Annotated[bool, typer.Option("--full", help="Only those at least 90 % full.")] = False,
     as_json: AsJson = False,
@@ -224,7 +224,7 @@ def list_storages(
 
 @storage.command("show")
 def show_storage(
-    name: Annotated[str, typer.Argument(help="Its id, or its name where one node has it.")],
+    name: Annotated[str, typer.Argument(help="Id, or name if only one node has it.")],
     on_node: OnNode = "",
     history: History = "",
     since: Since = "",
@@ -240,8 +240,8 @@ def show_storage(
 def list_tasks(
     in_cluster: InCluster = "",
     on_node: OnNode = "",
-    kind: Annotated[str, typer.Option(help="Only vzdump, vzmigrate, qmstart ...")] = "",
-    about: Annotated[str, typer.Option(help="Only about this guest's number.")] = "",
+    kind: Annotated[str, typer.Option(help="Only this type, such as vzdump or qmstart.")] = "",
+    about: Annotated[str, typer.Option(help="Only for the guest with this number.")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,

@@ -30,7 +30,8 @@ def run(
     host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
     agent: Annotated[str, typer.Option(help="The same as HOST.")] = "",
     guest: Annotated[
-        str, typer.Option("--guest", "--lxc", "--vmid", help="A guest's number, of the agent on its node unless named.")
+        str,
+        typer.Option("--guest", "--lxc", "--vmid", help="The guest's number; without HOST, its node's agent is used."),
     ] = "",
     reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
     timeout: Annotated[
@@ -74,7 +75,7 @@ def run(
 
 @app.command("list")
 def list_reboots(
-    agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: OrderStatus = "",
     outcome: OrderOutcome = "",
     as_json: AsJson = False,

@@ -27,15 +27,15 @@ COLUMNS: dict[str, Column] = {
     "created": ("created_at", age),
 }
 ACTIONS: dict[RolloutAction, str] = {
-    "pause": "Start no further order until it is resumed.",
-    "halt": "Stop it as a failed ring does, with its alert.",
+    "pause": "Pause a rollout; no further order starts.",
+    "halt": "Halt a rollout and send its alert, as if a ring had failed.",
     "resume": "Continue; the failures that halted it are accepted.",
     "retry": "Try the failed and missed targets again.",
     "skip-ring": "Skip the rest of the current ring and its bake time.",
-    "abort": "End it permanently; running orders finish.",
+    "abort": "End a rollout permanently; running orders finish.",
 }
 Key = Annotated[str, id_argument("ROLLOUT", "rollouts")]
-Title = Annotated[str, typer.Argument(metavar="NAME")]
+Title = Annotated[str, typer.Argument(metavar="NAME", help="A name for the rollout, shown in lists.")]
 Window = Annotated[str, typer.Option(help="Work only in this window.")]
 Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]
 Hash = Annotated[

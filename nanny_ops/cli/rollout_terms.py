@@ -30,9 +30,9 @@ class Terms(patch_run.RawOptions):
     # Common options in "patch run"; here the help has no room for them.
     exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=METHOD_PANEL)] = None
     only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=METHOD_PANEL)] = None
-    ring: Annotated[Words, typer.Option(help=f"The next ring, with commas: {RING}.", rich_help_panel=PANEL)] = None
+    ring: Annotated[Words, typer.Option(help=f"Add a ring; comma-separated: {RING}.", rich_help_panel=PANEL)] = None
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
-    reboot_timeout: Annotated[str, typer.Option(help="Time that a reboot may take.", rich_help_panel=PANEL)] = "15m"
+    reboot_timeout: Annotated[str, typer.Option(help="Timeout of a reboot.", rich_help_panel=PANEL)] = "15m"
     service_tag: Annotated[
         Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
     ] = None

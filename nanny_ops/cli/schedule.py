@@ -24,7 +24,7 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 
 app = Noun("Patch in each occurrence of a window.")
 PANEL = "Schedule"
-Name = Annotated[str, typer.Argument(metavar="SCHEDULE")]
+Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="The schedule's name.")]
 Only = Annotated[str, typer.Option("--schedule", help="Only this schedule.")]
 Description = Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=PANEL)]
 Offline = Annotated[
@@ -172,9 +172,13 @@ def list_runs(
 
 @app.command("calendar")
 def show_calendar(
-    month: Annotated[str, typer.Argument(metavar="[MONTH]", help="As 2027-01; this month by default.")] = "",
+    month: Annotated[
+        str, typer.Argument(metavar="[MONTH]", help="Month, such as 2027-01; the current one by default.")
+    ] = "",
     schedule: Only = "",
-    time_zone: Annotated[str, typer.Option(help="By default that of the windows, or UTC if they differ.")] = "",
+    time_zone: Annotated[
+        str, typer.Option(help="IANA name; by default the windows' zone, or UTC if they differ.")
+    ] = "",
     as_json: AsJson = False,
 ) -> None:
     """Show a month."""

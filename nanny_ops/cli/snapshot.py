@@ -36,10 +36,10 @@ REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "sta
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 HOURS = {"h": 1, "d": 24, "w": 168}
 _AGE = re.compile(r"(\d{1,6})([hdw]?)")
-Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only of this guest: its number, name or id.")]
-InAgent = Annotated[str, typer.Option("--agent", "--host", help="Only of this agent: id or host name.")]
-InCluster = Annotated[str, typer.Option("--cluster", help="Only of this cluster: its id or name.")]
-Older = Annotated[str, typer.Option("--older-than", help="Only older ones: 48h, 7d, 2w; a plain number is hours.")]
+Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only for this guest: number, name or id.")]
+InAgent = Annotated[str, typer.Option("--agent", "--host", help="Only for this agent: id or host name.")]
+InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
+Older = Annotated[str, typer.Option("--older-than", help="Only older than this: 48h, 7d, 2w; a plain number is hours.")]
 
 
 @app.command("list")
@@ -47,7 +47,7 @@ def list_snapshots(
     guest: Guest = "",
     agent: InAgent = "",
     cluster: InCluster = "",
-    state: Annotated[str, choice(get_args(SnapshotState), "Only of this state")] = "",
+    state: Annotated[str, choice(get_args(SnapshotState), "Only in this state")] = "",
     kind: Annotated[str, choice(get_args(SnapshotKind), "Only this kind")] = "",
     older_than: Older = "",
     past: Annotated[bool, typer.Option("--all", help="Include removed ones.")] = False,
@@ -65,7 +65,7 @@ def list_snapshots(
 
 @app.command("show")
 def show_snapshot(
-    snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Its id or its name.")], as_json: AsJson = False
+    snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Id or name.")], as_json: AsJson = False
 ) -> None:
     """Show a snapshot: its order, whether it exists, and when that was last checked."""
     with connect() as client:

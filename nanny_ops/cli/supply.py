@@ -29,12 +29,12 @@ COLUMNS: dict[str, Column] = {
 
 @app.command("add")
 def add(
-    name: Annotated[str, typer.Argument(help="A node's or storage's name; with any other it is their default price.")],
+    name: Annotated[str, typer.Argument(help="A node's or storage's name; any other name sets a default price.")],
     kind: Annotated[str, typer.Option("--type", help="node, storage, lxc_shape or vm_shape.")],
-    currency: Annotated[str, typer.Option(help="Such as EUR or USD.")],
-    hourly_rate: Annotated[float | None, typer.Option(min=0, help="Price of an hour.")] = None,
-    monthly_rate: Annotated[float | None, typer.Option(min=0, help="Price of a month.")] = None,
-    per_gb_month: Annotated[float | None, typer.Option(min=0, help="A storage's price of a GiB for a month.")] = None,
+    currency: Annotated[str, typer.Option(help="Currency code, such as EUR or USD.")],
+    hourly_rate: Annotated[float | None, typer.Option(min=0, help="Price per hour.")] = None,
+    monthly_rate: Annotated[float | None, typer.Option(min=0, help="Price per month.")] = None,
+    per_gb_month: Annotated[float | None, typer.Option(min=0, help="Storage price per GiB and month.")] = None,
     cores: Annotated[int, typer.Option(min=0, help="Cores of a shape, or the vCPUs that a node offers.")] = 0,
     memory_gib: Annotated[float, typer.Option(min=0, help="Memory of a shape or node.")] = 0,
     as_json: AsJson = False,
@@ -61,7 +61,7 @@ def list_options(as_json: AsJson = False) -> None:
 
 
 @app.command("remove")
-def remove(option: Annotated[str, typer.Argument(help="Its name or id.")]) -> None:
+def remove(option: Annotated[str, typer.Argument(help="Id or name.")]) -> None:
     """Delete an option."""
     with connect() as client:
         found = [item for item in client.supply_options() if option in {item.name, str(item.id)}]

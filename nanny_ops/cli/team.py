@@ -68,7 +68,8 @@ def rename(team: Named, name: Annotated[str, typer.Argument(help="The new name."
 def remove(
     team: Named,
     purge: Annotated[
-        bool, typer.Option("--purge", help="With its scripts, releases, keys, tokens, history and revoked agents.")
+        bool,
+        typer.Option("--purge", help="Also delete its scripts, releases, keys, tokens, history and revoked agents."),
     ] = False,
     local: Local = False,
 ) -> None:
@@ -107,7 +108,9 @@ def leave(team: Named, email: Email, local: Local = False) -> None:
 
 @app.command("key")
 def key(
-    team: Annotated[str, typer.Argument(metavar="[TEAM]", help="By default the only one, or the one of --team.")] = "",
+    team: Annotated[
+        str, typer.Argument(metavar="[TEAM]", help="Name or id; by default --team, or your only team.")
+    ] = "",
     renew: Annotated[bool, typer.Option("--renew", help="Replace the key; the old one is deleted at once.")] = False,
     as_json: AsJson = False,
     local: Local = False,

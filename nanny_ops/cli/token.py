@@ -77,10 +77,10 @@ def revoke_enrollment(token_id: Annotated[str, id_argument("TOKEN", "enrollment-
 @own.command("add")
 def add(
     name: Name,
-    scope: Annotated[list[str] | None, choice(get_args(Scope), "Permission; repeatable", "--scope")] = None,
+    scope: Annotated[list[str] | None, choice(get_args(Scope), "Permission (repeatable)", "--scope")] = None,
     agent: Annotated[str, typer.Option("--agent", help="Create a token for this agent instead.")] = "",
     days: Days = 90,
-    minutes: Annotated[int, typer.Option("--minutes", min=0, help="Minutes instead of days.")] = 0,
+    minutes: Annotated[int, typer.Option("--minutes", min=0, help="Minutes until it expires, instead of --days.")] = 0,
     person: Annotated[str, typer.Option("--as", help="E-mail of its owner; writes to the local database.")] = "",
     team: Team = "",
     as_json: AsJson = False,

@@ -29,7 +29,7 @@ Order = Annotated[str, id_argument("UPDATE", "updates")]
 
 @app.command("list")
 def list_updates(
-    agent: Annotated[str, typer.Option(help="Only this agent's: id or host name.")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: OrderStatus = "",
     outcome: OrderOutcome = "",
     as_json: AsJson = False,

@@ -34,10 +34,10 @@ def upkeep() -> None:
 
 @app.command("list")
 def list_upkeep(
-    state: Annotated[str, choice(get_args(UpkeepState), "Only of this state")] = "",
+    state: Annotated[str, choice(get_args(UpkeepState), "Only in this state")] = "",
     support: Annotated[str, choice(get_args(Support), "Only with this support status")] = "",
     security: Annotated[bool, typer.Option("--security", help="Only with pending security updates.")] = False,
-    restart: Annotated[bool, typer.Option("--restart", help="Only what needs a restart.")] = False,
+    restart: Annotated[bool, typer.Option("--restart", help="Only those that need a restart.")] = False,
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:

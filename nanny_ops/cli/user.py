@@ -31,8 +31,8 @@ BothFromStdin = Annotated[
     bool,
     typer.Option(
         "--password-stdin",
-        help="Read the new password from the first line of standard input; one's own: the current one from the first, "
-        "the new one from the second.",
+        help="Read the new password from the first line of standard input. For your own account, give the "
+        "current password on the first line and the new one on the second.",
     ),
 ]
 Local = Annotated[bool, typer.Option("--local", help="Use the local database even when signed in.")]
@@ -41,7 +41,7 @@ Local = Annotated[bool, typer.Option("--local", help="Use the local database eve
 @app.command("add")
 def add(
     email: Email,
-    role: Annotated[str, choice(ROLES, "Role; global unless a team is given", "--role")],
+    role: Annotated[str, choice(ROLES, "Role (global without --team)", "--role")],
     name: Name = "",
     team: Team = "",
     password_stdin: FromStdin = False,
@@ -73,7 +73,7 @@ def show_user(email: Email, as_json: AsJson = False, local: Local = False) -> No
 @app.command("change")
 def change(
     email: Email,
-    role: Annotated[str, choice(ROLES, "Role; global unless a team is given", "--role")] = "",
+    role: Annotated[str, choice(ROLES, "Role (global without --team)", "--role")] = "",
     name: Name = "",
     team: Team = "",
     local: Local = False,

@@ -19,7 +19,7 @@ from nanny_ops.protocol import text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
 
 app = Noun("Times in which the fleet may be patched.")
-Name = Annotated[str, typer.Argument(metavar="WINDOW", help="Its name.")]
+Name = Annotated[str, typer.Argument(metavar="WINDOW", help="The window's name.")]
 SOURCE = "FILE|URL"
 DETAILS, BLACKOUTS = "Details", "Blackouts"
 
@@ -28,8 +28,10 @@ DETAILS, BLACKOUTS = "Details", "Blackouts"
 class Options:
     """The options that define a window; None where one is not given."""
 
-    cron: Annotated[str | None, typer.Option(help="Start by a cron line: '0 2 * * sat', '@weekly'.")] = None
-    rrule: Annotated[str | None, typer.Option(help="Start by a rule: 'FREQ=MONTHLY;BYDAY=2SA;BYHOUR=2'.")] = None
+    cron: Annotated[str | None, typer.Option(help="Start times as a cron line: '0 2 * * sat', '@weekly'.")] = None
+    rrule: Annotated[str | None, typer.Option(help="Start times as an RRULE: 'FREQ=MONTHLY;BYDAY=2SA;BYHOUR=2'.")] = (
+        None
+    )
     at: Annotated[str | None, typer.Option(help="Start once: 2027-01-31T02:00.")] = None
     calendar: Annotated[str | None, typer.Option(metavar=SOURCE, help="Start with the events of an iCal calendar.")] = (
         None

@@ -16,6 +16,10 @@ def test_the_reference_of_commands_is_up_to_date() -> None:
     assert command_reference.FILE.read_text() == command_reference.render(), "type ./run docs"
 
 
+def test_every_argument_and_option_has_a_help_text() -> None:
+    assert re.findall(r"^\| `.*` \| (?:\[[^]]*\])? \|$", command_reference.FILE.read_text(), re.MULTILINE) == []
+
+
 @pytest.mark.parametrize(
     ("program", "codes"),
     [
