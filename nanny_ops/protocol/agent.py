@@ -17,7 +17,7 @@ class UnreadSection:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Resting:
+class BreakerState:
     """The pause of a node after repeated failures; ``trial`` means that it is over and one order is tried."""
 
     failures: int
@@ -41,7 +41,7 @@ class Agent(AgentStatus):
     features: list[str]
     enrolled_at: str | None
     revoked_at: str | None
-    resting: Resting | None = None
+    resting: BreakerState | None = None
     team_id: str = ""
 
 

@@ -27,7 +27,7 @@ class ExceptionRequest:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Unreached:
+class UnaffectedOrder:
     """A patch that was started before the exceptions changed and uses the former ones."""
 
     operation_id: str
@@ -57,4 +57,4 @@ class PackageException:
     removed_at: str | None
     active: bool
     reaches: int | None = None
-    unreached: list[Unreached] = field(default_factory=list)
+    unreached: list[UnaffectedOrder] = field(default_factory=list)

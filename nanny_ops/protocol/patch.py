@@ -139,7 +139,7 @@ class ResultMetadata:
 
 
 @dataclass(frozen=True, kw_only=True)
-class PastEnd:
+class ReplacedResult:
     """A former result of an operation that a late report replaced."""
 
     status: str
@@ -200,7 +200,7 @@ class PatchOperation(PatchOptions):
     stderr_truncated: bool
     package_count: int | None
     package_list: list[PackageChange] | None
-    history: list[PastEnd]
+    history: list[ReplacedResult]
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None
     #: Further details of the run; null in lists and if there are none.

@@ -105,7 +105,7 @@ class Prune:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Spared:
+class KeptSnapshot:
     """A snapshot that is kept despite its age or number; ``why`` is a keyword, ``reason`` a sentence."""
 
     snapshot_id: str
@@ -123,4 +123,4 @@ class Pruning:
     keep: int | None
     older_than_hours: int | None
     orders: list[Prune]
-    spared: list[Spared]
+    spared: list[KeptSnapshot]

@@ -73,7 +73,7 @@ async def list_tools(toolbox: Tools) -> list[ToolInfo]:
 
 
 @router.post("/{name}", responses=REFUSED)
-async def get_tool_result(name: str, toolbox: Tools, arguments: Arguments = None) -> ToolResult:
+async def run_tool(name: str, toolbox: Tools, arguments: Arguments = None) -> ToolResult:
     """Call a tool. Nothing is changed: a tool that is not read-only returns a preview of its actions."""
     return await toolbox.call(name, arguments or {})
 

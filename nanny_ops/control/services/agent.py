@@ -15,7 +15,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.duplicate import Duplicate
 from nanny_ops.errors import Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
-from nanny_ops.protocol.agent import Resting, UnreadSection
+from nanny_ops.protocol.agent import BreakerState, UnreadSection
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER, AgentStatus
 
@@ -108,7 +108,7 @@ def to_response(
     now: datetime,
     duplicate: Duplicate | None = None,
     unread: Sequence[UnreadSection] = (),
-    resting: Resting | None = None,
+    resting: BreakerState | None = None,
 ) -> wire.Agent:
     """Return an agent as lists show it."""
     return wire.Agent(

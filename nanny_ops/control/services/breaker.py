@@ -17,7 +17,7 @@ from nanny_ops.control.store import inventory
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.agent import Resting
+from nanny_ops.protocol.agent import BreakerState
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.operation import Outcome
 
@@ -85,11 +85,11 @@ def wait_reason(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: date
     return f"{reason}; another order is tried there first." if busy else ""
 
 
-def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, Resting]:
+def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, BreakerState]:
     """Return, by agent, the reason for each of these agents' nodes that is paused or being retried."""
     found = store.get_many(tx, ids)
     return {
-        key: Resting(
+        key: BreakerState(
             failures=row.failures,
             reason=row.reason,
             until=stamp(from_micros(row.failed_at) + rest.pause),

@@ -18,7 +18,7 @@ from nanny_ops.control.store.package_exception import HeldPackage
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
 from nanny_ops.protocol.operation import Status
-from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, Unreached
+from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 
 #: The request field that names the object, by scope.
@@ -33,7 +33,7 @@ class Reach:
     """Orders that a change affects: the number of waiting ones; running ones are listed as not affected."""
 
     waiting: int
-    running: list[Unreached]
+    running: list[UnaffectedOrder]
 
 
 def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tuple[HeldPackage, bool]:
@@ -182,9 +182,9 @@ def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
     change.emit(tx, change.Place(row.team_id, "", None, ""), [event], micros(now))
 
 
-def _unreached(order: Operation) -> Unreached:
+def _unreached(order: Operation) -> UnaffectedOrder:
     mode = str(order.request["mode"])
-    return Unreached(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
+    return UnaffectedOrder(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
 
 
 def _scope(row: HeldPackage) -> HoldScope:

@@ -41,11 +41,11 @@ from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
     PackageChange,
-    PastEnd,
     PatchOperation,
     PatchRecord,
     PatchRequest,
     PatchTerms,
+    ReplacedResult,
     ResultMetadata,
 )
 from nanny_ops.protocol.patch_order import Hold
@@ -203,7 +203,7 @@ def to_response(operation: Operation, packages: list[PackageChange] | None = Non
         package_count=result.get("package_count"),
         package_list=packages,
         outputs_dropped_at=stamp_micros(operation.outputs_dropped_at),
-        history=[PastEnd(**past) for past in result.get("history", [])],
+        history=[ReplacedResult(**past) for past in result.get("history", [])],
     )
 
 

@@ -33,13 +33,13 @@ from nanny_ops.protocol.prune import (
     DEFAULT_TIMEOUT,
     MAX_SNAPSHOTS,
     Doomed,
+    KeptSnapshot,
     Prune,
     PruneRecord,
     PruneRequest,
     PruneResult,
     Pruning,
     Removal,
-    Spared,
 )
 from nanny_ops.protocol.realtime import PRUNE_OPERATIONS
 
@@ -207,7 +207,7 @@ def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, n
 
 def _orders(
     tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: int, now: datetime
-) -> tuple[list[Operation], list[Spared]]:
+) -> tuple[list[Operation], list[KeptSnapshot]]:
     """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
     choice = _Choice.of(tx, to_remove, now)
     kept, removals = [], dict[tuple[str, int], list[Snapshot]]()
@@ -216,7 +216,7 @@ def _orders(
         if cause == "gone":
             continue
         if cause:
-            kept.append(Spared(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=cause, reason=reason))
+            kept.append(KeptSnapshot(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=cause, reason=reason))
         else:
             removals.setdefault((row.scope, row.vmid), []).append(row)
     orders = [

@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli import exception
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.package_exception import PackageException, Unreached
+from nanny_ops.protocol.package_exception import PackageException, UnaffectedOrder
 
 MADE = PackageException(
     id="exception-1", package="nginx", reason="r", scope="group", tag="web", agent_id="", guest_id="",
@@ -27,7 +27,7 @@ def test_a_row_says_where_and_until_when() -> None:
 
 
 def test_who_changes_one_hears_what_it_reaches_and_what_not(capsys: pytest.CaptureFixture[str]) -> None:
-    late = Unreached(operation_id="patch-1", agent_id="agent-1", target="lxc:100", mode="apply")
+    late = UnaffectedOrder(operation_id="patch-1", agent_id="agent-1", target="lxc:100", mode="apply")
     exception.print_affected_orders(replace(MADE, reaches=2, unreached=[late]), "leaves")
     told = capsys.readouterr()
     assert told.out == ""

@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.cli.snapshot import _print_pruning, hours, summary
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.prune import Prune, Pruning, Removal, Spared
+from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
 from nanny_ops.protocol.snapshot import SnapshotRow
 
 ROW = SnapshotRow(
@@ -42,7 +42,7 @@ def test_what_nobody_knows_is_said() -> None:
 
 
 def test_each_snapshot_and_what_stays_are_told(capsys: pytest.CaptureFixture[str]) -> None:
-    spared = Spared(snapshot_id="s", name="nanny-9", vmid="100", why="in_use", reason="It has not ended.")
+    spared = KeptSnapshot(snapshot_id="s", name="nanny-9", vmid="100", why="in_use", reason="It has not ended.")
     _print_pruning(Pruning(dry=False, keep=1, older_than_hours=None, orders=[ORDER], spared=[spared]))
     said = capsys.readouterr().out
     assert "busy" in said
