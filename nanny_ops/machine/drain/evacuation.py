@@ -11,7 +11,7 @@ from nanny_ops.machine import target_lock
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import ceph_status
-from nanny_ops.machine.drain.ledger import HA_MODE, HOME, NOOUT, Ledger
+from nanny_ops.machine.drain.journal import HA_MODE, HOME, NOOUT, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from nanny_ops.machine.proxmox import ha
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
@@ -25,14 +25,14 @@ class Evacuation:
     """One order at work; ``problems`` and ``notes`` collect sentences for its result."""
 
     def __init__(self, directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> None:
-        """Read the ledger. Raises MachineError, OSError."""
+        """Read the journal. Raises MachineError, OSError."""
         self.problems: list[str] = []
         self.notes: list[str] = []
-        #: Guests that the reboot has stopped; they stay in the ledger until they run.
+        #: Guests that the reboot has stopped; they stay in the journal until they run.
         self._unstarted: set[int] = set()
         self._directory, self._spec, self._cluster = directory, spec, cluster
-        self._ledger = Ledger(directory.parent, spec.maintenance_id)
-        self._migrator = Migrator(cluster, self._ledger, cluster.pace.tick() + spec.timeout_seconds, self._stopped)
+        self._journal = Journal(directory.parent, spec.maintenance_id)
+        self._migrator = Migrator(cluster, self._journal, cluster.pace.tick() + spec.timeout_seconds, self._stopped)
 
     @property
     def cancelled(self) -> bool:
@@ -46,30 +46,30 @@ class Evacuation:
 
     def evacuate(self) -> None:
         """Set noout and move the guests away, until the first failure. Raises MachineError, OSError."""
-        cluster, ledger = self._cluster, self._ledger
+        cluster, journal = self._cluster, self._journal
         rows = cluster.api.get("cluster/resources", type="vm")
         local_vmids = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}
-        ledger.add(*(f"{HOME}{vmid}" for vmid in local_vmids.intersection(self._spec.guests)))
+        journal.add(*(f"{HOME}{vmid}" for vmid in local_vmids.intersection(self._spec.guests)))
         if ceph_status(cluster) is not None and not cluster.api.get(FLAG):
-            ledger.add(NOOUT)
+            journal.add(NOOUT)
             cluster.root().put(FLAG, value=1)
-        self._move_all([move for move in self._spec.moves if move.vmid in ledger.guests])
+        self._move_all([move for move in self._spec.moves if move.vmid in journal.guests])
         if not cluster.standalone and not self.problems:
             self._enter_ha_mode()
 
     def restore(self) -> None:
         """Undo the evacuation; one guest's failure does not keep the others away. Raises MachineError, OSError."""
-        cluster, ledger = self._cluster, self._ledger
+        cluster, journal = self._cluster, self._journal
         # These first: a container that moves may be the only other member of their service.
-        self._unstarted = set(ledger.guests).intersection(self._spec.guests)
+        self._unstarted = set(journal.guests).intersection(self._spec.guests)
         for vmid in sorted(self._unstarted):
             self._attempt(f"Guest {vmid}", partial(self._start, vmid))
-        if HA_MODE in ledger.entries:
+        if HA_MODE in journal.entries:
             self._attempt("HA", self._leave_ha_mode)
-        self._move_all([GuestMove(vmid=vmid, target=cluster.node) for vmid in ledger.guests])
-        if NOOUT in ledger.entries:
+        self._move_all([GuestMove(vmid=vmid, target=cluster.node) for vmid in journal.guests])
+        if NOOUT in journal.entries:
             cluster.root().put(FLAG, value=0)
-            ledger.remove(NOOUT)
+            journal.remove(NOOUT)
 
     def _stopped(self) -> bool:
         return self.cancelled or self.timed_out or (self._spec.action == "evacuate" and bool(self.problems))
@@ -94,7 +94,7 @@ class Evacuation:
             if note := self._migrator.move(move.vmid, move.target):
                 self.notes.append(note)
         if returning and move.vmid not in self._unstarted:
-            self._ledger.remove(f"{HOME}{move.vmid}")
+            self._journal.remove(f"{HOME}{move.vmid}")
 
     def _enter_ha_mode(self) -> None:
         """Enter it even without managed guests here, so that the manager sends none during the maintenance."""
@@ -104,7 +104,7 @@ class Evacuation:
         if unplanned := sorted(set(status.active_on(node)) - set(self._spec.guests)):
             raise ProxmoxError(f"The HA manager would move guests that are not in the plan: {unplanned}.")
         if status.modes.get(node) != ha_status.MAINTENANCE and not self._stopped():
-            self._ledger.add(HA_MODE)
+            self._journal.add(HA_MODE)
             self._set_ha_mode(enabled=True)
         if not self._await_ha(lambda status: not status.active_on(node)):
             left = ", ".join(map(str, self._ha().active_on(node))) or "its guests"
@@ -113,11 +113,11 @@ class Evacuation:
     def _leave_ha_mode(self) -> None:
         """Leave it and let the manager bring its guests back; those that it does not are migrated afterwards."""
         self._set_ha_mode(enabled=False)
-        node, guests = self._cluster.node, set(self._ledger.guests)
+        node, guests = self._cluster.node, set(self._journal.guests)
         self._await_ha(
             lambda status: all(status.resources[vmid]["node"] == node for vmid in guests & {*status.resources})
         )
-        self._ledger.remove(HA_MODE)
+        self._journal.remove(HA_MODE)
 
     def _set_ha_mode(self, *, enabled: bool) -> None:
         cluster, verb = self._cluster, "enable" if enabled else "disable"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
 from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.ledger import MOVING, Ledger
+from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.proxmox import ha, task
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.row import Row, Rows
@@ -23,7 +23,7 @@ class Migrator:
     """Moves guests until ``deadline`` on the cluster's clock; thread-safe. Every method raises MachineError."""
 
     cluster: ClusterAccess
-    ledger: Ledger
+    journal: Journal
     deadline: float
     #: Whether no further migration may begin.
     stopped: Callable[[], bool]
@@ -52,19 +52,19 @@ class Migrator:
         local_node, entry = self.cluster.node, f"{MOVING}{vmid}"
         status = self._status(guest)
         running = status["status"] == "running"
-        note = "" if running or entry in self.ledger.entries else f"Guest {vmid} was stopped meanwhile."
+        note = "" if running or entry in self.journal.entries else f"Guest {vmid} was stopped meanwhile."
         due = guest.node != local_node if target == local_node else guest.node == local_node and not note
         with self._one_container if guest.kind == "lxc" else nullcontext():
             try:
                 if due and self.stopped():
                     raise ProxmoxError("Its migration was not started.")
                 if due:
-                    self.ledger.add(*([entry] if running else []))
+                    self.journal.add(*([entry] if running else []))
                     self._migrate(guest, target, running=running, managed=ha.manages(status))
             finally:
-                if entry in self.ledger.entries:  # a failed restart migration leaves its container stopped
+                if entry in self.journal.entries:  # a failed restart migration leaves its container stopped
                     self.start(vmid)
-                    self.ledger.remove(entry)
+                    self.journal.remove(entry)
         return note
 
     def start(self, vmid: int) -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.machine.drain.ledger import MOVING, Ledger
+from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from tests.unit.machine.drain.node import Node, node
 
@@ -33,10 +33,10 @@ def test_a_failed_restart_migration_starts_the_container_and_no_other_migration(
 
 
 def test_a_container_whose_migration_was_killed_is_started(node: Node) -> None:
-    ledger = Ledger(node.directory.parent, "m")
-    ledger.add(f"{MOVING}101")
+    journal = Journal(node.directory.parent, "m")
+    journal.add(f"{MOVING}101")
     node.lab.stop(101)
-    Migrator(node, ledger, 600, lambda: False).move(101, "pve3")
+    Migrator(node, journal, 600, lambda: False).move(101, "pve3")
     assert (node.state.guests[101].node, node.lab.power.read(node.state.guests[101]).running) == ("pve3", True)
 
 

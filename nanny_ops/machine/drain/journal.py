@@ -18,7 +18,7 @@ NOOUT, HA_MODE = "noout", "ha-mode"
 HOME, MOVING = "home:", "moving:"
 
 
-class Ledger:
+class Journal:
     """The entries of one maintenance; those of an earlier one are dropped. Thread-safe."""
 
     def __init__(self, jobs_dir: Path, maintenance_id: str) -> None:
