@@ -86,9 +86,7 @@ class Link:
         try:
             response = (await self._client.request("GET", path)).read(OpenOperations)
             for item in response.items:
-                record = item.get("record")
-                if isinstance(record, dict):
-                    self._submit(str(item.get("topic", "")), "create", record)
+                self._submit(item.topic, "create", item.record)
             self._caught_up()
         except NannyError as error:
             log.info("event=pull_failed reason=%r", error.message)

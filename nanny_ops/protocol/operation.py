@@ -329,7 +329,15 @@ class OutputChunk:
 
 
 @dataclass(frozen=True, kw_only=True)
-class OpenOperations:
-    """The open orders of an agent; each item has the ``topic`` and ``record`` of an event."""
+class OpenOperation:
+    """An open order as in its event: the channel, and the record of its kind."""
 
-    items: list[dict[str, Any]]
+    topic: str
+    record: dict[str, Any]
+
+
+@dataclass(frozen=True, kw_only=True)
+class OpenOperations:
+    """The open orders of an agent."""
+
+    items: list[OpenOperation]

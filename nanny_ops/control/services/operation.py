@@ -16,7 +16,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
-from nanny_ops.protocol.operation import ENDED, MOVES, Outcome, Status
+from nanny_ops.protocol.operation import ENDED, MOVES, OpenOperation, Outcome, Status
 from nanny_ops.protocol.realtime import Action
 
 log = structlog.get_logger()
@@ -113,10 +113,10 @@ def announce(tx: Tx, operation: Operation, action: Action, at: int, record: dict
     )
 
 
-def open_for(tx: Tx, agent: HostAgent) -> list[dict[str, Any]]:
-    """Return an agent's open orders, oldest first, as topic and record."""
+def open_for(tx: Tx, agent: HostAgent) -> list[OpenOperation]:
+    """Return an agent's open orders, oldest first."""
     return [
-        {"topic": channel_of(item), "record": record_of(item)}
+        OpenOperation(topic=channel_of(item), record=record_of(item))
         for item in store.open_of(tx, agent.id)
         if not is_own(item)
     ]

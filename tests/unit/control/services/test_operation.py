@@ -133,7 +133,7 @@ def test_an_order_past_its_expiry_is_not_handed_out(database: Database, placed: 
 def test_open_orders_come_oldest_first(database: Database, placed: Operation, now: datetime) -> None:
     database.write_now(lambda tx: service.create(tx, order(now + timedelta(seconds=1), "patch-0")))
     listed = database.read_now(lambda tx: service.open_for(tx, MINE))
-    assert [item["record"]["id"] for item in listed] == ["patch-1", "patch-0"]
+    assert [item.record["id"] for item in listed] == ["patch-1", "patch-0"]
 
 
 @given(st.sampled_from(sorted(Status)), st.lists(st.sampled_from(sorted(Status)), max_size=6))
