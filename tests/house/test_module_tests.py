@@ -55,7 +55,6 @@ ELSEWHERE = {
     "control.settings_loader": "unit/control/test_settings.py",
     "control.services.agent_query": "integration/control/test_agent_query_api.py",
     "control.services.event": "integration/control/test_inventory_api.py",
-    "control.services.fact": "unit/control/services/test_inventory.py",
     "control.services.realtime": "integration/control/test_realtime_api.py",
     "control.services.restart": "unit/control/api/test_restart.py",
     "control.store.fact": "unit/control/services/test_inventory.py",

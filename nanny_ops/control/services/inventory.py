@@ -5,13 +5,13 @@ accepted from one agent only, the cluster's reporter; it also reports nodes whos
 from other agents is ignored, so that two agents cannot contradict each other.
 """
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.services import (
     change,
     data_handover,
-    fact,
     inventory_merge,
     proxmox,
     reboot,
@@ -27,13 +27,14 @@ from nanny_ops.control.services.data_handover import Machine
 from nanny_ops.control.services.inventory_merge import MergeContext
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import fact as fact_store
 from nanny_ops.control.store import inventory as store
 from nanny_ops.control.store import proxmox as proxmox_store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
-from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
+from nanny_ops.protocol.inventory import Fact, InventoryAnswer, InventoryReport
 
 Body = dict[str, Any]
 #: Days that raw usage and failed tasks are kept; older ones are not stored.
@@ -173,10 +174,41 @@ def _write(tx: Tx, context: MergeContext) -> bool:
         storage.drop_removed(tx, place, report.storages, online)
     keep_since = context.now - TASK_DAYS * 86_400_000_000
     changes += task.ingest(tx, place, report.tasks, context.agent.id, context.now, context.scope.created_at, keep_since)
-    fact.ingest(tx, place, report.facts, context.agent.id, context.at)
+    _ingest_facts(tx, place, report.facts, context.agent.id, context.at)
     _compare_snapshots(tx, context)
     change.emit(tx, place, changes, context.now)
     return incomplete
+
+
+def _ingest_facts(tx: Tx, place: Place, facts: Sequence[Fact], agent_id: str, at: int) -> None:
+    """Store the facts of a report; the last of several for one object counts. Raises ValidationFailed."""
+    rows = {(line.section, line.object): _fact_row(place, line, agent_id, at) for line in facts}
+    fact_store.put(tx, list(rows.values()))
+
+
+def _fact_row(place: Place, line: Fact, agent_id: str, at: int) -> fact_store.Fact:
+    return fact_store.Fact(
+        agent_id=agent_id,
+        section=line.section,
+        object=line.object,
+        team_id=place.team_id,
+        scope=place.scope,
+        state=line.state,
+        source=line.source,
+        privilege=line.privilege,
+        reason=line.reason,
+        at=_fact_time(line),
+        told_at=at,
+    )
+
+
+def _fact_time(line: Fact) -> int | None:
+    if not line.at:
+        return None
+    try:
+        return micros(parse_stamp(line.at))
+    except ValidationFailed as error:
+        raise ValidationFailed(f"facts: {line.section}: {error.message}", field="facts.at") from None
 
 
 def _lists_storages(context: MergeContext) -> bool:

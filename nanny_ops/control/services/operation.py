@@ -6,12 +6,15 @@ from typing import Any
 
 import structlog
 
-from nanny_ops.control.services import agent_query, audit, breaker, completion_events, parent_order
+from nanny_ops.control.services import agent_query, audit, breaker, parent_order
+from nanny_ops.control.services import change as changes
 from nanny_ops.control.services.order_kind import Verb, channel_of, find, record_of
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.services.process_metrics import ProcessMetrics
+from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as store
+from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, Forbidden, NotFound
@@ -22,6 +25,8 @@ from nanny_ops.protocol.realtime import Action
 log = structlog.get_logger()
 #: Maximum operations expired per sweep; bounds the writer's time.
 SWEEP = 200
+#: Owner of scheduled checks: a thousand a day, shown as pending updates and not as events.
+QUIET = frozenset({"survey"})
 UNCONFIRMED_REBOOT = (
     "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
     "whether it did. A report of the next hour that shows it is still accepted."
@@ -56,7 +61,7 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
     if to in ENDED:
         log_audit(tx, moved, "end", now)
         breaker.record_result(tx, moved, now)
-        completion_events.emit(tx, moved, now)
+        emit_end(tx, moved, now)
         parent_order.wake_parent(tx, moved, now)
     return moved
 
@@ -100,6 +105,32 @@ def emit_status(tx: Tx, operation: Operation) -> None:
     if status is Status.RUNNING and operation.silent_at is not None:
         data["silent_since"] = stamp_micros(operation.silent_at)
     events.emit(tx, operation, "status", data, began.get(status, operation.finished_at) or operation.updated_at)
+
+
+def emit_end(tx: Tx, operation: Operation, now: datetime) -> None:
+    """Emit the fleet's event of an order's end; a late result with another outcome emits a second one."""
+    if operation.created_by in QUIET or not operation.agent_id:
+        return
+    agent = tx.found(("agent", operation.agent_id), lambda: agents.find(tx, operation.agent_id))
+    if agent is None:
+        return
+    scope, name = agent.cluster_pk or agent.id, agent.hostname.partition(".")[0]
+    cluster = tx.found(("cluster", scope), lambda: inventory.cluster_names(tx, {scope}).get(scope, ""))
+    where = changes.Place(operation.team_id, scope, agent.cluster_pk, cluster)
+    detail = {
+        "agent_id": agent.id,
+        "operation_id": operation.id,
+        "target": operation.target,
+        "mode": operation.request.get("mode", ""),
+        "status": operation.status,
+        "outcome": operation.outcome,
+        "reason": operation.reason,
+        "batch_id": operation.batch_id or "",
+    }
+    is_host = operation.target == "host"
+    about = f"node/{name}" if is_host else operation.target.replace(":", "/")
+    event = changes.Change(f"{operation.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)
+    changes.emit(tx, where, [event], micros(now))
 
 
 def announce(tx: Tx, operation: Operation, action: Action, at: int, record: dict[str, Any] | None = None) -> None:

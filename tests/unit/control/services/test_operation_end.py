@@ -6,9 +6,9 @@ from typing import get_args
 
 import pytest
 
-from nanny_ops.control.services import completion_events
 from nanny_ops.control.services.change import subject
 from nanny_ops.control.services.event import page
+from nanny_ops.control.services.operation import QUIET, emit_end
 from nanny_ops.control.services.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Database, Tx
@@ -29,7 +29,7 @@ def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: dat
 
     def end(tx: Tx) -> None:
         for one in (order, daily, host):
-            completion_events.emit(tx, one, now)
+            emit_end(tx, one, now)
 
     database.write_now(end)
     found = database.read_now(lambda tx: events.after(tx, 0, 100, subjects=[subject(TEAM)]))
@@ -50,10 +50,10 @@ def test_the_end_of_every_kind_is_found_by_it(database: Database, now: datetime,
     batch_site.build(database, now)
     at = micros(now)
     order = Operation("order-1", TEAM, "a1", kind, "completed", "host", {}, "user-1", at, at, at, outcome="ok")
-    database.write_now(lambda tx: completion_events.emit(tx, order, now))
+    database.write_now(lambda tx: emit_end(tx, order, now))
     for wanted, number in ((kind, 1), (f"{kind}.ended", 1), ("guest", 0)):
         assert database.read_now(lambda tx, wanted=wanted: page(tx, PERSON, 9, 0, wanted, "", 0))[1] == number
 
 
 def test_scheduled_checks_are_quiet() -> None:
-    assert SCAN_AUTHOR in completion_events.QUIET
+    assert SCAN_AUTHOR in QUIET
