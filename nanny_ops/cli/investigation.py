@@ -43,7 +43,9 @@ def investigate(
     target: Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")],
     question: Annotated[str, typer.Argument(metavar="QUESTION", help="The problem, such as 'PostgreSQL is slow'.")],
     host: Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")] = False,
-    priority: Annotated[str, choice(get_args(Priority), "Priority, for display only", "--priority")] = "medium",
+    priority: Annotated[
+        str, choice(get_args(Priority), "Priority, shown with the investigation", "--priority")
+    ] = "medium",
     timeout: Annotated[
         int,
         typer.Option(min=0, max=MAX_TIMEOUT, help="Seconds until a partial result; 0 for the server's default."),
