@@ -92,15 +92,18 @@ class NounCommand(TyperCommand):
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
         groups = _groups(self.get_params(ctx))
-        for title in ("Arguments", "Options"):
-            _write_section(groups.pop(title, []), ctx, formatter, title)
-        whole = copy.deepcopy(formatter)
-        for title, options in groups.items():
-            _write_section(options, ctx, whole, title)
-        if not groups or ctx.meta.get(HELP_ALL) or whole.getvalue().count("\n") <= SCREEN:
-            formatter.buffer = whole.buffer
-        else:
-            _write_names(groups, formatter)
+        others = {title: options for title, options in groups.items() if title not in {"Arguments", "Options"}}
+        # From the longest form to the shortest, in which only the usage names the arguments.
+        forms = [(["Arguments", "Options", *others], {}), (["Arguments", "Options"], others), (["Options"], others)]
+        for titles, named in forms:
+            page = copy.deepcopy(formatter)
+            for title in titles:
+                _write_section(groups.get(title, []), ctx, page, title)
+            if named:
+                _write_names(named, page)
+            if not others or ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN:
+                break
+        formatter.buffer = page.buffer
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command, and make its options available to its tables."""
@@ -176,8 +179,6 @@ def _groups(params: list[Any]) -> dict[str, list[Any]]:
     for param in params:
         usual = "Arguments" if param.param_type_name == "argument" else "Options"
         found.setdefault(getattr(param, "rich_help_panel", None) or usual, []).append(param)
-    if not any(param.help for param in found.get("Arguments", [])):  # the usage names them
-        found.pop("Arguments", None)
     return found
 
 

@@ -22,7 +22,7 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
 from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
 
-TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "How", "Around it"
+TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
 Words = list[str] | None
 
 

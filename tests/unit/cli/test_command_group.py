@@ -63,6 +63,10 @@ def test_the_whole_help_has_every_option() -> None:
     assert "In a pool." in whole
 
 
+def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
+    assert "The schedule's name." in CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output
+
+
 def test_whatever_prints_json_prints_wide_tables() -> None:
     for words, one in ALL.items():
         options = {name for param in one.params for name in param.opts}
