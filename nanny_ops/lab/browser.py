@@ -8,6 +8,8 @@ from playwright.sync_api import Browser, sync_playwright
 
 from nanny_ops.errors import MachineError
 
+#: The build without a user interface comes first: it renders the same, with less CPU.
+PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser")
 #: Playwright itself turns off background networking, component updates and sync.
 FLAGS = ("--disable-gpu", "--disable-quic")
 MISSING = "Chromium is not on PATH; ./run setup installs it."
@@ -15,7 +17,7 @@ MISSING = "Chromium is not on PATH; ./run setup installs it."
 
 def find() -> str | None:
     """Return the path of Chromium."""
-    return shutil.which("chromium") or shutil.which("chromium-browser")
+    return next(filter(None, map(shutil.which, PROGRAMS)), None)
 
 
 @contextlib.contextmanager
