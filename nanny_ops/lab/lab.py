@@ -7,14 +7,14 @@ import ssl
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.lab import cleanup, demo_guest, fault_injection, lab_client, lxc
+from nanny_ops.lab import cleanup, demo_guest, fault_injection, lab_client, lxc, pct
 from nanny_ops.lab.apt_repository import AptRepository
 from nanny_ops.lab.fixtures import populate
 from nanny_ops.lab.fleet import LabPlan, draw_guests, draw_nodes, stopped_at_first
@@ -309,13 +309,18 @@ class Lab:
     def _write_programs(self, node: str) -> Path:
         directory = self.home / "bin" / node
         directory.mkdir(parents=True)
-        for program, (module, first) in PROGRAMS.items():
-            python = [sys.executable, "-I", "-m", f"nanny_ops.lab.{module}"]
-            fixed = [*python, str(self.home), node, self.prefix, *first]
-            script = directory / program
-            script.write_text(f'#!/bin/sh\nunset PWD\nexec {shlex.join(fixed)} "$@"\n')
-            script.chmod(0o755)
+        write_programs(directory, [sys.executable, "-I"], pct.Node(self.home, node, self.prefix))
         return directory
+
+
+def write_programs(directory: Path, python: Sequence[str], node: pct.Node) -> None:
+    """Write the scripts that start the simulated programs of a node."""
+    for program, (module, first) in PROGRAMS.items():
+        fixed = [*python, "-m", f"nanny_ops.lab.{module}", str(node.directory), node.name, node.prefix, *first]
+        shortcut = pct.exec_in_shell(node) if program == "pct" else ""
+        script = directory / program
+        script.write_text(f'#!/bin/sh\nunset PWD\n{shortcut}exec {shlex.join(fixed)} "$@"\n')
+        script.chmod(0o755)
 
 
 def _access(release: str) -> Access:

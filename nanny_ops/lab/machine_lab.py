@@ -12,8 +12,9 @@ from pathlib import Path
 
 import annotated_types
 
+from nanny_ops.lab import pct
 from nanny_ops.lab.image import copy_image
-from nanny_ops.lab.lab import ADMIN_TOKEN, PROGRAMS, Lab
+from nanny_ops.lab.lab import ADMIN_TOKEN, Lab, write_programs
 from nanny_ops.lab.machine_power import BY_CODE, PLACE, MachinePower
 from nanny_ops.lab.pve.conf import ConfTree
 from nanny_ops.lab.pve.state.guest import Figures, Guest
@@ -147,9 +148,5 @@ class MachineLab(Lab):
 
     def _write_programs(self, node: str) -> Path:
         folder = self.machines[node].rootfs / PROGRAM_FOLDER.lstrip("/")
-        for program, (module, first) in PROGRAMS.items():
-            words = [*BY_CODE, "-m", f"nanny_ops.lab.{module}", str(PLACE), node, self.prefix, *first]
-            script = folder / program
-            script.write_text(f'#!/bin/sh\nunset PWD\nexec {" ".join(words)} "$@"\n')
-            script.chmod(0o755)
+        write_programs(folder, BY_CODE, pct.Node(PLACE, node, self.prefix))
         return folder

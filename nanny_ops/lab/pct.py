@@ -6,6 +6,7 @@ Messages are the real program's, including its habit of ending with 0 when a fil
 
 import os
 import re
+import shlex
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.command_line import PCT, Call, Refused
-from nanny_ops.lab.guest import CopyFailed, Guest, pull, push
+from nanny_ops.lab.guest import GUEST_PATH, CopyFailed, Guest, pull, push
 
 if TYPE_CHECKING:
     from nanny_ops.lab.lab_client import LabClient
@@ -120,6 +121,22 @@ def _list(node: Node) -> None:
         rows.append((str(vmid), state, lock[1] if lock else "", name[1] if name else ""))
     if len(rows) > 1:
         print("".join("{:<10} {:<10} {:<12} {:<20}\n".format(*row) for row in rows), end="")
+
+
+def exec_in_shell(node: Node) -> str:
+    """Return shell code for ``pct exec VMID -- PROGRAM`` in a real container that runs; other calls pass it by.
+
+    It does what :func:`_exec` does. This is most calls, and Python's start would take five times as long as the rest.
+    """
+    conf, path = shlex.quote(f"{node.directory}/nodes/{node.name}/lxc/"), shlex.quote(f"{node.directory}/lxc")
+    named = f'--lxcpath {path} --name {shlex.quote(node.prefix)}-"$vmid"'
+    return (
+        f'vmid=${{2-}}\nif [ $# -gt 3 ] && [ "$1 $3" = "exec --" ] && [ -f {conf}"$vmid.conf" ] &&\n'
+        f'    [ -n "$(lxc-info {named} --pid 2>/dev/null)" ]; then\n'
+        f"    shift 3\n"
+        f'    exec env -C / PATH={GUEST_PATH} "$(command -v lxc-attach)" {named} --keep-env -- "$@"\n'
+        f"fi\n"
+    )
 
 
 def main(arguments: list[str]) -> int:
