@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
+from hypothesis.internal.constants_ast import Constants
 
 from tests.memory_disk import in_memory
 from tests.spec.plugin import pytest_collection_modifyitems, pytest_configure, pytest_runtest_makereport
@@ -24,6 +26,8 @@ pytest_plugins = ["tests.tiers"]
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None)
 settings.load_profile("unhurried")
+# Hypothesis also draws the literals of imported modules, which vary with the selection of tests and are slow to find.
+providers._get_local_constants = Constants
 
 # With Python's thresholds the garbage collector takes a large share of importing, and of the tests.
 gc.set_threshold(100_000, 20, 20)

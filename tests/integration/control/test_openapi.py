@@ -10,8 +10,6 @@ import requests
 import schemathesis
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis.errors import Unsatisfiable
-from hypothesis.internal.conjecture import providers
-from hypothesis.internal.constants_ast import Constants
 from schemathesis import GenerationMode
 from schemathesis.core.control import SkipTest
 
@@ -56,15 +54,6 @@ def document(fuzzed: Server) -> dict[str, Any]:
     return found
 
 
-@pytest.fixture
-def fixed_constants(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Keep Hypothesis from drawing the literals of imported modules, which vary with the selection of tests."""
-    monkeypatch.setattr(providers, "_get_local_constants", Constants)
-    providers.CONSTANTS_CACHE.cache.clear()
-    yield
-    providers.CONSTANTS_CACHE.cache.clear()
-
-
 @dataclass(frozen=True)
 class Known:
     """Tokens of each kind of principal, ids of things that are there, and the only URL that the server is given."""
@@ -99,7 +88,6 @@ def known(fuzzed: Server) -> Iterator[Known]:
 
 
 @pytest.mark.rows("G0-ER-01")
-@pytest.mark.usefixtures("fixed_constants")
 def test_whatever_is_sent_is_answered_as_documented(
     fuzzed: Server, document: dict[str, Any], request: pytest.FixtureRequest
 ) -> None:

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from nanny_ops.control.api.result import Form, read_metadata
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.errors import BadRequest, ValidationFailed
+from nanny_ops.protocol.redaction import masked
 
 KIND = 'multipart/form-data; boundary="b"'
 
@@ -35,7 +36,7 @@ def test_any_cut_gives_the_same(
     file = outputs.find("op", incoming.keep(b""), "stdout")
     incoming.discard()
     assert file is not None
-    assert file.read_bytes() == stdout
+    assert file.read_bytes() == masked(stdout)
 
 
 @pytest.mark.parametrize(

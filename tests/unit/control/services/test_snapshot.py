@@ -29,7 +29,7 @@ def site(database: Database, now: datetime) -> Site:
 
 
 @pytest.mark.rows("F6")
-@pytest.mark.parametrize("database", ["sqlite", "postgresql"], indirect=True)
+@pytest.mark.parametrize("database", ["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)], indirect=True)
 def test_a_report_makes_a_row_once_and_the_inventory_confirms_it(site: Site) -> None:
     done = site.operation(site.patch())
     site.tell(done, site.report())
