@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.lab.lab import Lab, LabNode
-from tests import processes
+from tests import forked_program, processes
 from tests.job_contract import supervisors
 
 #: What the machine's owner allows unless a test says otherwise.
@@ -36,7 +37,9 @@ class AgentProcess:
     id: str = ""
     #: Words before the program, such as those that give it namespaces of its own.
     prefix: tuple[str, ...] = ()
-    _process: "subprocess.Popen[bytes] | None" = None
+    #: Start the installed program even where a fork would do.
+    installed: bool = False
+    _process: forked_program.Process | None = None
 
     @property
     def state_dir(self) -> Path:
@@ -82,30 +85,26 @@ class AgentProcess:
 
     def register(self, authorise: Callable[[str], None]) -> None:
         """Go through the device flow; ``authorise`` gets the code that a person would read off the terminal."""
-        argv = [*self.prefix, str(PROGRAM), "register"]
-        with subprocess.Popen(
-            argv, env=self.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        ) as process:
-            said = []
-            try:
-                assert process.stdout is not None
-                for line in process.stdout:
-                    said.append(line.strip())
-                    if said[-2:-1] == ["and enter the code"]:
-                        authorise(said[-1])
-                code = process.wait(REGISTER)
-            finally:
-                process.kill()
-        assert code == 0, said
+        env, output = self.environment(), self.directory / "register.log"
+        output.unlink(missing_ok=True)
+        process = self._start("register", env, output)
+        try:
+            ends = time.monotonic() + REGISTER
+            while not (code := re.search(r"and enter the code\n\s*(\S+)\n", output.read_text())):
+                assert process.poll() is None, output.read_text()
+                assert time.monotonic() < ends, output.read_text()
+                time.sleep(0.05)
+            authorise(code[1])
+            assert process.wait(REGISTER) == 0, output.read_text()
+        finally:
+            process.kill()
+            process.wait(STOP)
         self.id = json.loads((self.state_dir / "token.json").read_text())["agent_id"]
 
     def start(self, *, linked: bool = True) -> None:
         """Start the daemon and wait until its stream is open, or with ``linked=False`` do not wait."""
         began = self.log_file.stat().st_size if self.log_file.exists() else 0
-        with self.log_file.open("ab") as log:
-            self._process = subprocess.Popen(
-                [*self.prefix, PROGRAM, "run"], env=self.environment(), stdout=log, stderr=log, stdin=subprocess.DEVNULL
-            )
+        self._process = self._start("run", self.environment(), self.log_file)
         if linked:
             self.wait_for_log("event=link_up", began)
 
@@ -156,6 +155,10 @@ class AgentProcess:
             for pid in processes_naming(str(self.directory)):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
+
+    def _start(self, command: str, env: dict[str, str], log_file: Path) -> forked_program.Process:
+        argv = [PROGRAM.name, command]
+        return forked_program.start(argv, env, log_file, installed=self.installed, prefix=self.prefix)
 
 
 def processes_naming(text: str) -> list[int]:

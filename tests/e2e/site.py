@@ -48,6 +48,8 @@ class Site:
     #: Settings of the control plane and of the agents beside the usual ones.
     plane_settings: dict[str, str] = field(default_factory=dict)
     agent_settings: dict[str, str] = field(default_factory=dict)
+    #: Start the installed programs, which can be found by their command lines.
+    installed: bool = False
     posts: list[Post] = field(default_factory=list)
     people: dict[str, httpx.Client] = field(default_factory=dict)
 
@@ -55,6 +57,7 @@ class Site:
         """Nothing runs yet."""
         self.directory.mkdir(parents=True)
         self.server = make_server(self.directory / "data", **self.plane_settings)
+        self.server.installed = self.installed
 
     @property
     def operator(self) -> httpx.Client:
@@ -74,6 +77,7 @@ class Site:
             proxy = CuttingProxy(lambda: self.server.port)
             proxy.start()
             agent = AgentProcess(self.lab, node, self.directory / node.name, proxy.url, self.agent_settings)
+            agent.installed = self.installed
             self.posts.append(Post(agent, proxy, self._vmid(node)))
         with ThreadPoolExecutor(len(self.posts)) as threads:
             list(threads.map(self.enlist, self.posts))

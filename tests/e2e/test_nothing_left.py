@@ -18,7 +18,7 @@ def test_closing_leaves_nothing(tmp_path: Path) -> None:
     if missing := lxc.missing():
         pytest.skip(" ".join(missing))
     with Lab(LabPlan(nodes=1, guests=3, real=1), tmp_path / "lab", refusal_delay=0) as lab:
-        site = Site(lab, tmp_path / "site", lab.nodes)
+        site = Site(lab, tmp_path / "site", lab.nodes, installed=True)
         try:
             site.open()
             # The whole machine is searched for these digits: no other test may have them in a command.

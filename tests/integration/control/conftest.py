@@ -5,7 +5,6 @@ import os
 import re
 import ssl
 import subprocess
-import sys
 import time
 import uuid
 from collections.abc import Callable, Iterator
@@ -27,8 +26,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import memberships
 from nanny_ops.control.store.tables import teams as team_table
 from nanny_ops.protocol.clock import micros, now
-from tests.forked_server import ForkedServer
-from tests.tiers import is_full
+from tests import forked_program
 from tests.unit.control.sqlite_store import FILE, with_store
 
 PASSWORD = "correct horse battery staple"
@@ -53,7 +51,7 @@ class Server:
     port: int = 0
     #: Start the installed program even where a fork would do.
     installed: bool = False
-    _process: "subprocess.Popen[bytes] | ForkedServer | None" = None
+    _process: forked_program.Process | None = None
 
     @property
     def url(self) -> str:
@@ -78,18 +76,12 @@ class Server:
 
     def start(self) -> None:
         """Start and wait until it is ready."""
-        program = Path(sys.executable).parent / "nanny-ops"
         env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")}
         env["NANNY_INVESTIGATION_AFTER_PATCH"] = "off"  # a real agent would check this machine's network
         env |= {"NANNY_DATA_DIR": str(self.data_dir), "NANNY_RATE_LIMITS": "off", **self.env}
-        with self.log_file.open("ab") as log:
-            began = log.tell()
-            arguments = ["serve", "--port", str(self.port)]
-            # Python and its libraries read other variables when they are loaded.
-            if self.installed or is_full() or any(not name.startswith("NANNY_") for name in self.env):
-                self._process = subprocess.Popen([program, *arguments], env=env, stderr=log)
-            else:
-                self._process = ForkedServer(arguments, env, self.log_file)
+        began = self.log_file.stat().st_size if self.log_file.exists() else 0
+        argv = ["nanny-ops", "serve", "--port", str(self.port)]
+        self._process = forked_program.start(argv, env, self.log_file, installed=self.installed)
         deadline = time.monotonic() + START
         while not self._is_ready(began):
             if self._process.poll() is not None or time.monotonic() > deadline:
@@ -207,7 +199,6 @@ def enrol_by(server: Server, person: httpx.Client, hostname: str, **fields: Any)
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """One control plane for all tests of this process; tests keep apart by enrolling agents of their own."""
     running = make_server(tmp_path_factory.mktemp("control") / "data")
-    running.installed = True
     running.start()
     yield running
     running.stop()
