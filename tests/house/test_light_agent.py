@@ -9,6 +9,7 @@ import pytest
 
 from tests.house.tree import ROOT
 
+pytestmark = pytest.mark.process
 HEAVY = (
     *("fastapi", "starlette", "uvicorn", "sqlalchemy", "pydantic", "pydantic_settings", "structlog", "typer", "rich"),
     "cryptography",

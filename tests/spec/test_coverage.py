@@ -8,6 +8,8 @@ import pytest
 from tests.spec.coverage import missing_rows, proofs_by_row, report
 from tests.spec.rows import Row, all_rows, merge_record, read_record, resolved_owners
 
+pytestmark = pytest.mark.process
+
 pytest_plugins = ["pytester"]
 
 ROWS = {"X-1": Row("X-1", "A1", "one"), "X-2": Row("X-2", "A1", "two"), "X-3": Row("X-3", "later", "three")}

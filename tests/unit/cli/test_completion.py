@@ -14,6 +14,7 @@ import pytest
 from nanny_ops.cli import completion, operator
 from nanny_ops.cli.completion import GUEST, values
 
+pytestmark = pytest.mark.process
 Complete = Callable[[str, str], list[str]]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 ROWS = {

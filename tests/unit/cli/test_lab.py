@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.process
 ARGUMENTS = ["up", "--nodes", "1", "--guests", "3", "--real-containers", "0", "--json", "--fault", "no-quorum"]
 
 

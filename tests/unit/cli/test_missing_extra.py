@@ -12,6 +12,7 @@ import pytest
 from nanny_ops.cli.missing_extra import advice
 from nanny_ops.cli.operator import NOUNS
 
+pytestmark = pytest.mark.process
 #: Hides what is not installed with an extra, and imports what the program's script does.
 HIDE = """
 import importlib, sys

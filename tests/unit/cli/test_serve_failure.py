@@ -5,6 +5,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.process
+
 
 def test_a_broken_database_ends_the_server_with_its_reason(tmp_path: Path) -> None:
     (tmp_path / "nanny-ops.db").write_bytes(b"this is no database, and longer than a header is" * 100)

@@ -7,6 +7,9 @@ import sys
 from pathlib import Path
 
 import httpx
+import pytest
+
+pytestmark = pytest.mark.process
 
 
 def test_it_reports_to_systemd_once_it_answers(tmp_path: Path) -> None:

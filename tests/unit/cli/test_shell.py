@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.cli.shell import install, script
 from nanny_ops.errors import SettingsError
 
+pytestmark = pytest.mark.process
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 
 

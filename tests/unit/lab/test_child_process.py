@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.errors import MachineError, ProgramTimeout
 from nanny_ops.lab.child_process import nursery, show
 
+pytestmark = pytest.mark.process
 PYTHON = [sys.executable, "-uc"]
 
 

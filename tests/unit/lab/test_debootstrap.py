@@ -7,6 +7,7 @@ import pytest
 from nanny_ops.errors import MachineError
 from nanny_ops.lab import debootstrap as module
 
+pytestmark = pytest.mark.process
 OUTPUT = """I: Target architecture can be executed
 I: Retrieving InRelease
 I: Retrieving Packages

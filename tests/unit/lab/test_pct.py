@@ -13,6 +13,7 @@ from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
 
+pytestmark = pytest.mark.process
 #: What needs the lab's process is compared in tests/integration/conformance.
 ALONE = {"exec", "push", "pull", "status", "list", "frobnicate"}
 FILE = Path(__file__).parents[2] / "recorded/pct-8.4.json"

@@ -13,7 +13,7 @@ from tests.lab_fixtures import simulated_lab
 
 __all__ = ["simulated_lab"]
 #: Python 3.13 does not take the lab's CA, as it does not take those of most clusters.
-pytestmark = pytest.mark.filterwarnings("ignore:Unverified HTTPS")
+pytestmark = [pytest.mark.process, pytest.mark.filterwarnings("ignore:Unverified HTTPS")]
 TABLE = """\
 ┌──────────────┬─────────────────┐
 │ key          │ value           │

@@ -14,6 +14,8 @@ from nanny_ops.lab.simulated import Package, SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 
+pytestmark = pytest.mark.process
+
 
 @pytest.fixture
 def guest() -> Iterator[SimulatedGuest]:

@@ -13,6 +13,7 @@ from nanny_ops.lab.pve.state.guest import Figures
 from nanny_ops.lab.pve.state.guest_agent import Ended
 from nanny_ops.lab.vm_simulation import SimulatedInside
 
+pytestmark = pytest.mark.process
 MACHINE, WINDOWS = draft(201, "qemu", "pve1", "vm"), draft(202, "qemu", "pve1", "win", ostype="win11")
 
 

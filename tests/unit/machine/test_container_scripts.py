@@ -11,6 +11,7 @@ import pytest
 from nanny_ops.machine import container_scripts
 from nanny_ops.machine.run import run, session_members
 
+pytestmark = pytest.mark.process
 TOOLS = ("sh", "cat", "mkfifo", "setsid", "sha256sum", "sleep", "timeout", "rm", "mkdir", "env", "touch")
 
 

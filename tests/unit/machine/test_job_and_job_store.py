@@ -27,6 +27,7 @@ from nanny_ops.protocol.probe import Probe
 from tests.job_contract import supervisors
 from tests.unit.machine.fake_pct import FakePct
 
+pytestmark = pytest.mark.process
 LIST = b'echo \'[{"name":"a","version":"2","old_version":"1","action":"upgrade"}]\'\n'
 
 

@@ -18,6 +18,8 @@ from tests.fakes.guest_node import GuestNode
 from tests.fakes.pvesh import Programs
 from tests.unit.machine.proxmox.recorded import Time
 
+pytestmark = pytest.mark.process
+
 
 class Stage:
     """A guest that an order has left stopped at the second 1000, and time that passes only while somebody waits."""

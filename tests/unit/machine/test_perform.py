@@ -4,6 +4,8 @@ import hashlib
 import sys
 from typing import get_args
 
+import pytest
+
 from nanny_ops.machine.perform import perform
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import (
@@ -27,6 +29,7 @@ from nanny_ops.machine.verbs import (
 from nanny_ops.protocol.inventory import UNNAMED
 from tests.steps import step
 
+pytestmark = pytest.mark.process
 SCRIPT = b"#!/bin/sh\necho '[]'\n"
 ORDER = ScriptJob(
     job_id="op-1",

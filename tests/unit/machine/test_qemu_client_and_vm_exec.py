@@ -16,6 +16,8 @@ from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 
+pytestmark = pytest.mark.process
+
 
 class Local(VmExec):
     """This host as if it were a machine; each errand may go wrong as the next of ``troubles`` says."""

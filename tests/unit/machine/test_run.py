@@ -12,6 +12,8 @@ from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import _Child, run, run_to_files, session_members
 from nanny_ops.protocol.progress import TRUNCATION_MARK
 
+pytestmark = pytest.mark.process
+
 
 def alive(pid: int) -> bool:
     try:

@@ -14,6 +14,7 @@ from nanny_ops.machine.target import Call, Problem, RunState, choose
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.fake_pct import FakePct
 
+pytestmark = pytest.mark.process
 LIST = '[{"name":"a","version":"2"}]'
 
 

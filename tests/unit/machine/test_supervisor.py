@@ -23,6 +23,7 @@ from nanny_ops.machine.verbs import JobPhase, KeySignature, ScriptJob
 from nanny_ops.protocol.signature import encode, script_message
 from tests.unit.machine.fake_pct import FakePct
 
+pytestmark = pytest.mark.process
 LIST = '[{"name":"a","version":"2"}]'
 TARGETS = [None, 101]
 

@@ -8,6 +8,8 @@ from nanny_ops.control.notifications import message, sender
 from nanny_ops.errors import ServiceFailed
 from tests.fakes.receiver import serve_hook
 
+pytestmark = pytest.mark.process
+
 
 async def test_a_refusal_by_ntfy_is_explained_without_the_secret(now: datetime) -> None:
     with serve_hook() as hook:

@@ -6,6 +6,8 @@ import yaml
 from nanny_ops.control.playbooks.draft import check_syntax, compose
 from nanny_ops.errors import RunFailed
 
+pytestmark = pytest.mark.process
+
 
 def tasks(topic: str) -> list[str]:
     return [task["name"] for task in yaml.safe_load(compose(topic, []))[0]["tasks"]]

@@ -1,8 +1,12 @@
 """Rounds of questions, asked by a real shell on this host."""
 
+import pytest
+
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.target_query import MAX_OUTPUT, Query, QueryResult
 from nanny_ops.machine.target import Host
+
+pytestmark = pytest.mark.process
 
 
 def ask(*questions: Query) -> list[QueryResult]:
