@@ -5,10 +5,11 @@ missing, and ``/proc`` has the command line and environment of its parent.
 """
 
 import importlib
-import multiprocessing
+import multiprocessing.connection
 import os
 import subprocess
 import sys
+import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -18,6 +19,8 @@ from tests.tiers import is_full
 BIN = Path(sys.executable).parent
 _CONTEXT = multiprocessing.get_context("forkserver")
 _CONTEXT.set_forkserver_preload([__name__, "tests.preloaded"])
+#: An exit code can be read once, and each start reads those of all other children: a second thread would get 255.
+_REAPING = threading.Lock()
 
 
 class ForkedProgram:
@@ -25,18 +28,20 @@ class ForkedProgram:
 
     def __init__(self, argv: Sequence[str], env: Mapping[str, str], log_file: Path) -> None:
         self._process = _CONTEXT.Process(target=_main, args=(list(argv), dict(env), log_file), daemon=True)
-        self._process.start()
+        with _REAPING:
+            self._process.start()
         self.pid = self._process.pid
         self.terminate, self.kill = self._process.terminate, self._process.kill
 
     def poll(self) -> int | None:
-        return self._process.exitcode
+        with _REAPING:
+            return self._process.exitcode
 
     def wait(self, timeout: float) -> int:
-        self._process.join(timeout)
-        if self._process.exitcode is None:
+        multiprocessing.connection.wait([self._process.sentinel], timeout)
+        if (code := self.poll()) is None:
             raise subprocess.TimeoutExpired(str(self.pid), timeout)
-        return self._process.exitcode
+        return code
 
 
 Process = subprocess.Popen[bytes] | ForkedProgram
