@@ -90,6 +90,10 @@ class Delta:
         self._sent[key] = hash(msgspec.json.encode(stable))
         return self._acknowledged.get(key) != self._sent[key]
 
+    def drop(self, key: str) -> None:
+        """Remove an object from this report."""
+        del self._sent[key]
+
 
 class Report:
     """A report that is being built."""
@@ -235,6 +239,9 @@ class Report:
         body = facts.lxc_body(row, conf) if kind == "lxc" else facts.qemu_body(row, conf)
         body["status"] = usage.guest_status(row, online)
         body |= self._slow_data(row, snapshots, cache)
+        if not self._delta.changed(f"{kind}/{vmid}", body):
+            return  # it was checked when it was sent; the check costs more than the comparison
+        self._delta.drop(f"{kind}/{vmid}")
         fitted = self._fit(LxcReport if kind == "lxc" else QemuReport, body, f"{kind}/{vmid}")
         if fitted is not None and self._delta.changed(f"{kind}/{vmid}", fitted):
             self.values[kind].append(fitted)

@@ -115,3 +115,15 @@ def test_no_answer_stops_the_news(path: str, value: Any, inside: bool) -> None:
     old = api.answers[path]
     api.answers[path] = [*old, value] if inside and isinstance(old, list) else value
     assert "facts" in reading(api)
+
+
+def test_an_invalid_field_stays_marked_while_its_guest_is_unchanged() -> None:
+    api = Recorded()
+    api.answers["nodes/pve1/lxc/106/config?current=1"]["ostype"] = "x" * 5000
+    reader = Reader(api, now=lambda: 1_795_295_700.0)
+    first = reader.read(order())
+    second = reader.read(order(acknowledged=first.serial))
+    assert (106 in [one["vmid"] for one in first.values["lxc"]], second.values["lxc"]) == (True, [])
+    for values in (first.values, second.values):
+        (mark,) = [one for one in values["facts"] if one["section"] == "guest.config" and one["object"] == "lxc/106"]
+        assert "Unknown of it: ostype." in mark["reason"]
