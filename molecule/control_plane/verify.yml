@@ -38,7 +38,8 @@
   tasks:
     - name: Search this host for the token
       ansible.builtin.command:
-        argv: [grep, --recursive, --files-with-matches, --fixed-strings, --regexp=nop_, "{{ place }}"]
+        # The whole form: the prefix alone occurs by chance in the wheelhouses.
+        argv: [grep, --recursive, --files-with-matches, --extended-regexp, "nop_[A-Za-z0-9_-]{43}", "{{ place }}"]
       vars: {place: "{{ molecule_ephemeral_directory }}"}
       delegate_to: localhost
       register: searched
