@@ -4,17 +4,19 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import Row, bindparam, func, insert, or_, select
+from sqlalchemy import BindParameter, ColumnElement, Row, bindparam, func, insert, or_, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.tables import scripts
 
+
+def _visible(teams: Collection[str] | BindParameter[Any]) -> ColumnElement[bool]:
+    return or_(scripts.c.team_id.is_(None), scripts.c.team_id.in_(teams))
+
+
 #: Built once, since each order uses them.
 SHIPPED = select(scripts).where(scripts.c.shipped.is_(True)).order_by(scripts.c.created_at.desc(), scripts.c.id)
-BY_ID = select(scripts).where(
-    scripts.c.id == bindparam("id"),
-    or_(scripts.c.team_id.is_(None), scripts.c.team_id.in_(bindparam("teams", expanding=True))),
-)
+BY_ID = select(scripts).where(scripts.c.id == bindparam("id"), _visible(bindparam("teams", expanding=True)))
 
 
 @dataclass(frozen=True)
@@ -51,7 +53,7 @@ def exists(tx: Tx, script_id: str) -> bool:
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int, name: str = "") -> tuple[list[Script], int]:
     """Return a page of the visible versions, optionally of one name, newest first, and the total number."""
-    visible = or_(scripts.c.team_id.is_(None), scripts.c.team_id.in_(teams))
+    visible = _visible(teams)
     if name:
         visible &= scripts.c.name == name
     newest = select(scripts).where(visible).order_by(scripts.c.created_at.desc(), scripts.c.id)

@@ -25,15 +25,19 @@ def answer(request: Request) -> Reply:
     return Reply(595, "No route to host", b"", delay=0.3 if request.target == "/late" else 0.0)
 
 
+def start(folder: Path) -> tuple[Server, int, Authority]:
+    authority = Authority(folder)
+    authority.write()
+    server = Server()
+    server.start()
+    port = server.listen(answer, authority.issue("pve1")[0])
+    return server, port, authority
+
+
 @pytest.fixture(scope="module")
 def connect(tmp_path_factory: pytest.TempPathFactory) -> Iterator[http.client.HTTPSConnection]:
     """A connection that opens itself anew when the server has closed it."""
-    authority = Authority(tmp_path_factory.mktemp("ca"))
-    authority.write()
-    context, _ = authority.issue("pve1")
-    server = Server()
-    server.start()
-    port = server.listen(answer, context)
+    server, port, authority = start(tmp_path_factory.mktemp("ca"))
     trust = ssl.create_default_context(cafile=str(authority.file))
     connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
     yield connection
@@ -96,11 +100,7 @@ def test_nonsense_does_not_end_the_server(connect: http.client.HTTPSConnection) 
 
 
 def test_closing_ends_open_connections(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
-    authority.write()
-    server = Server()
-    server.start()
-    port = server.listen(answer, authority.issue("pve1")[0])
+    server, port, authority = start(tmp_path)
     trust = ssl.create_default_context(cafile=str(authority.file))
     connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
     assert ask(connection, "GET", "/echo").read() == b"{}"
@@ -112,11 +112,7 @@ def test_closing_ends_open_connections(tmp_path: Path) -> None:
 
 
 def test_closing_drops_a_connection_in_its_handshake(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
-    authority.write()
-    server = Server()
-    server.start()
-    port = server.listen(answer, authority.issue("pve1")[0])
+    server, port, authority = start(tmp_path)
     trust = ssl.create_default_context(cafile=str(authority.file))
     with socket.create_connection(("127.0.0.1", port), timeout=60) as silent:
         later = http.client.HTTPSConnection("127.0.0.1", port, timeout=60, context=trust)
@@ -127,11 +123,7 @@ def test_closing_drops_a_connection_in_its_handshake(tmp_path: Path) -> None:
 
 
 def test_a_peer_that_ignores_the_tls_shutdown_leaves_no_socket(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
-    authority.write()
-    server = Server()
-    server.start()
-    port = server.listen(answer, authority.issue("pve1")[0])
+    server, port, authority = start(tmp_path)
     trust = ssl.create_default_context(cafile=str(authority.file))
     plain = socket.create_connection(("127.0.0.1", port), timeout=60)
     with trust.wrap_socket(plain, server_hostname="127.0.0.1") as peer:
@@ -145,11 +137,7 @@ def test_a_peer_that_ignores_the_tls_shutdown_leaves_no_socket(tmp_path: Path) -
 
 
 def test_closing_drops_a_connection_that_was_just_accepted(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
-    authority.write()
-    server = Server()
-    server.start()
-    port = server.listen(answer, authority.issue("pve1")[0])
+    server, port, _ = start(tmp_path)
     held = threading.Event()
 
     def hold() -> None:
