@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, sync_playwright
 
 from nanny_ops.errors import MachineError
 
-#: The build without a user interface comes first: it renders the same, with less CPU.
+#: The build without a user interface comes first: it needs less CPU.
 PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser")
 #: Playwright itself turns off background networking, component updates and sync.
 FLAGS = ("--disable-gpu", "--disable-quic")

@@ -126,7 +126,7 @@ def _list(node: Node) -> None:
 def exec_in_shell(node: Node) -> str:
     """Return shell code for ``pct exec VMID -- PROGRAM`` in a real container that runs; other calls pass it by.
 
-    It does what :func:`_exec` does. This is most calls, and Python's start would take five times as long as the rest.
+    It does what :func:`_exec` does. This is most calls, and Python's start would be most of their time.
     """
     conf, path = shlex.quote(f"{node.directory}/nodes/{node.name}/lxc/"), shlex.quote(f"{node.directory}/lxc")
     named = f'--lxcpath {path} --name {shlex.quote(node.prefix)}-"$vmid"'
