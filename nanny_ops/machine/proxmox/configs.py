@@ -125,4 +125,4 @@ class Configs:
 
 
 def _mark(row: Entry) -> int:
-    return hash(tuple(row.get(name) for name in _WATCHED))
+    return hash(tuple(map(row.get, _WATCHED)))

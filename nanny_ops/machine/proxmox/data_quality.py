@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from operator import attrgetter
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden
@@ -14,6 +15,8 @@ LINES = 2000
 #: Maximum number of different reasons in a section; beyond it, equal states are summarised by their oldest line.
 REASONS = 50
 _ONE_GUEST = re.compile(r"/vms/\d+")
+_kind = attrgetter("state", "source", "privilege")
+_kind_and_reason = attrgetter("state", "source", "privilege", "reason")
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,23 +85,14 @@ class DataQuality:
 
 
 def _rolled_up(section: str, lines: dict[str, Quality]) -> list[dict[str, Any]]:
-    kind = _kind_and_reason if len({line.reason for line in lines.values()}) <= REASONS else _kind
-    alike = Counter(kind(line) for resource, line in lines.items() if resource)
-    if "" in lines or not alike:
+    if "" in lines:
         return [_fact(section, resource, line) for resource, line in sorted(lines.items())]
-    common, _ = alike.most_common(1)[0]
-    same = [line for line in lines.values() if kind(line) == common]
-    others = [(resource, line) for resource, line in sorted(lines.items()) if kind(line) != common]
-    oldest = min(same, key=lambda line: line.at)
-    return [_fact(section, "", oldest), *(_fact(section, resource, line) for resource, line in others)]
-
-
-def _kind(line: Quality) -> tuple[str, ...]:
-    return line.state, line.source, line.privilege
-
-
-def _kind_and_reason(line: Quality) -> tuple[str, ...]:
-    return (*_kind(line), line.reason)
+    kind = _kind_and_reason if len({line.reason for line in lines.values()}) <= REASONS else _kind
+    kinds = {resource: kind(line) for resource, line in lines.items()}
+    common, _ = Counter(kinds.values()).most_common(1)[0]
+    oldest = min((line for resource, line in lines.items() if kinds[resource] == common), key=attrgetter("at"))
+    others = sorted(resource for resource in lines if kinds[resource] != common)
+    return [_fact(section, "", oldest), *(_fact(section, resource, lines[resource]) for resource in others)]
 
 
 def _fact(section: str, resource: str, line: Quality) -> dict[str, Any]:

@@ -12,6 +12,7 @@ Entry = Mapping[str, Any]
 #: Keys of disks and network devices in a VM's configuration.
 _DEVICE = re.compile(r"(scsi|virtio|sata|ide|efidisk|tpmstate|unused|net)\d+")
 _DISK = re.compile(r"(scsi|virtio|sata|ide)\d+")
+_INTEGER = re.compile(r"(?:current=)?(\d+)")
 _MIB = 1024 * 1024
 _LXC_TEXTS = ("rootfs", "net0", "ostype", "arch", "hostname", "searchdomain", "nameserver", "features", "timezone")
 _QEMU_TEXTS = ("agent", "boot", "cpu", "machine", "ostype")
@@ -163,5 +164,7 @@ def _configured(config: Entry) -> dict[str, Any]:
 
 def _number(value: Any, otherwise: int | None) -> int | None:
     """Parse an integer that the API may return as a number, a text, or ``current=2048``."""
-    digits = re.match(r"(?:current=)?(\d+)", str(value)) if value is not None else None
+    if type(value) is int and value >= 0:
+        return value
+    digits = _INTEGER.match(str(value)) if value is not None else None
     return int(digits.group(1)) if digits else otherwise

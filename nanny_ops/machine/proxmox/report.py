@@ -241,9 +241,10 @@ class Report:
         body |= self._slow_data(row, snapshots, cache)
         if not self._delta.changed(f"{kind}/{vmid}", body):
             return  # it was checked when it was sent; the check costs more than the comparison
-        self._delta.drop(f"{kind}/{vmid}")
         fitted = self._fit(LxcReport if kind == "lxc" else QemuReport, body, f"{kind}/{vmid}")
-        if fitted is not None and self._delta.changed(f"{kind}/{vmid}", fitted):
+        if fitted is None:
+            self._delta.drop(f"{kind}/{vmid}")
+        elif len(fitted) == len(body) or self._delta.changed(f"{kind}/{vmid}", fitted):
             self.values[kind].append(fitted)
 
     def mark_invalid(self) -> None:
@@ -278,7 +279,8 @@ class Report:
         reported = self._cached(cache, wanted, subject)
         if snapshots is not None:
             reported["snapshots"] = snapshots
-        shared = {section.name: self._shared(cache, section, Subject(name)) for section in (*sections.SHARED,)}
+        host = Subject(name)
+        shared = {section.name: self._shared(cache, section, host) for section in sections.SHARED}
         uncovered = self._shared(cache, sections.UNCOVERED, _CLUSTER)
         replication, newest = shared["guest.replication"], shared["guest.backup"]
         if replication is not None:
@@ -292,8 +294,9 @@ class Report:
 
     def _cached(self, cache: SectionCache, wanted: Sequence[sections.Section], subject: Subject) -> dict[str, Any]:
         fields: dict[str, Any] = {}
+        silent = self._offline_reason(subject.node)
         for section in wanted:
-            fields |= cache.get_fields(self.quality, section, subject, silent=self._offline_reason(subject.node))
+            fields |= cache.get_fields(self.quality, section, subject, silent=silent)
         return fields
 
     def _shared(self, cache: SectionCache, section: sections.Section, subject: Subject) -> dict[str, Any] | None:

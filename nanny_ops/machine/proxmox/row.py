@@ -83,6 +83,8 @@ def _name(row: Row) -> str:
 
 def number(value: Any) -> float | int | None:
     """Parse a number, also from text; return None if it is invalid or negative."""
+    if type(value) is int:  # nearly all of them
+        return value if 0 <= value <= _MAX_NUMBER else None
     try:
         parsed = value if isinstance(value, int | float) else int(value) if str(value).isdecimal() else float(value)
         return parsed if isfinite(parsed) and 0 <= parsed <= _MAX_NUMBER else None
@@ -92,7 +94,11 @@ def number(value: Any) -> float | int | None:
 
 def _read(entry: Mapping[str, Any]) -> tuple[Row, list[str]]:
     """Return a row with its valid fields, and the names of the invalid ones."""
-    fields = {name: _value(name, value) for name, value in entry.items() if value is not None}
+    fields = {
+        name: value if name in _TEXT and type(value) is str else _value(name, value)
+        for name, value in entry.items()
+        if value is not None
+    }
     row = {name: value for name, value in fields.items() if value is not None}
     kind, _, last = str(row.get("id", "")).partition("/")
     row.setdefault("type", kind)
@@ -100,7 +106,7 @@ def _read(entry: Mapping[str, Any]) -> tuple[Row, list[str]]:
         row.setdefault("vmid", vmid)
     if row["type"] == "node" and (name := row.get("node") or row.get("name")):
         row |= {"node": name, "name": name}  # the two lists name it differently
-    return row, sorted(name for name, value in fields.items() if value is None)
+    return row, sorted([name for name, value in fields.items() if value is None])
 
 
 def _value(name: str, value: Any) -> Any:

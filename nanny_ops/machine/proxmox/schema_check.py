@@ -1,10 +1,10 @@
 """Check data against its record before it is sent, since the control plane rejects reports with an invalid field."""
 
 import types
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import MISSING, fields, is_dataclass
 from functools import cache, reduce
-from math import isfinite
+from math import inf, isfinite
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from annotated_types import Ge, Le, MaxLen, MinLen
@@ -38,7 +38,7 @@ def _fields(record: type) -> dict[str, tuple[Validator, bool]]:
 def _check(kind: Any) -> Validator:
     origin, inner = get_origin(kind), get_args(kind)
     if origin is Annotated:
-        return reduce(_both, map(_bound, inner[1:]), _check(inner[0]))
+        return _bounded(inner[0], inner[1:])
     if origin in (Union, types.UnionType):
         fits = reduce(_either, (_check(item) for item in inner if item is not types.NoneType))
         return (lambda value: value is None or fits(value)) if types.NoneType in inner else fits
@@ -53,9 +53,20 @@ def _check(kind: Any) -> Validator:
     return _plain(kind)
 
 
-def _both(first: Validator, second: Validator) -> Validator:
-    """Chain checks directly: a generator for each value costs more than the checks."""
-    return lambda value: first(value) and second(value)
+def _bounded(kind: Any, limits: Sequence[Any]) -> Validator:
+    """Check a type and all of its limits in one function: a call for each costs more than the checks."""
+    fits = _check(kind)
+    if kind in (int, float):
+        least = max((limit.ge for limit in limits if isinstance(limit, Ge)), default=-inf)
+        most = min((limit.le for limit in limits if isinstance(limit, Le)), default=inf)
+        if kind is int:
+            return lambda value: isinstance(value, int) and least <= value <= most
+        return lambda value: fits(value) and least <= value <= most
+    shortest = max((limit.min_length for limit in limits if isinstance(limit, MinLen)), default=0)
+    longest = min((limit.max_length for limit in limits if isinstance(limit, MaxLen)), default=inf)
+    if (shortest, longest) == (0, inf):
+        return fits
+    return lambda value: fits(value) and shortest <= len(value) <= longest
 
 
 def _either(first: Validator, second: Validator) -> Validator:
@@ -64,7 +75,7 @@ def _either(first: Validator, second: Validator) -> Validator:
 
 def _plain(kind: Any) -> Validator:
     if kind is float:
-        return lambda value: isinstance(value, int | float) and isfinite(value)
+        return lambda value: isinstance(value, (int, float)) and isfinite(value)
     if kind is str:
         return lambda value: isinstance(value, str) and "\0" not in value
     if is_dataclass(kind):
@@ -75,16 +86,3 @@ def _plain(kind: Any) -> Validator:
 def _is_valid_record(record: Any, value: Mapping[str, Any]) -> bool:
     needed = {name for name, (_, must) in _fields(record).items() if must}
     return needed <= set(value) and not conform(record, value)[1]
-
-
-def _bound(limit: Any) -> Validator:
-    match limit:
-        case Ge(ge=least):
-            return lambda value: value >= least
-        case Le(le=most):
-            return lambda value: value <= most
-        case MinLen(min_length=least):
-            return lambda value: len(value) >= least
-        case MaxLen(max_length=most):
-            return lambda value: len(value) <= most
-    return lambda _: True

@@ -83,9 +83,10 @@ class SectionCache:
         self, quality: DataQuality, section: Section, subject: Subject, *, silent: str = ""
     ) -> dict[str, Any]:
         """Return the known fields and record their quality; ``silent`` is the reason if no request is possible now."""
-        line = self.line(section, subject)
-        quality.note(section.name, subject.name, line.not_queried(silent) if silent else line)
-        entry = self._entries.get((section.name, subject.name))
+        key = section.name, subject.name
+        entry = self._entries.get(key)
+        line = UNREAD if entry is None else entry.line
+        quality.note(*key, line.not_queried(silent) if silent else line)
         fields: dict[str, Any] = msgspec.json.decode(entry.value) if entry is not None and entry.value else {}
         return fields
 
