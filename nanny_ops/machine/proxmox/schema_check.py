@@ -7,8 +7,6 @@ from functools import cache, reduce
 from math import inf, isfinite
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
-from annotated_types import Ge, Le, MaxLen, MinLen
-
 Body = dict[str, Any]
 Validator = Callable[[Any], bool]
 
@@ -56,17 +54,15 @@ def _check(kind: Any) -> Validator:
 def _bounded(kind: Any, limits: Sequence[Any]) -> Validator:
     """Check a type and all of its limits in one function: a call for each costs more than the checks."""
     fits = _check(kind)
-    if kind in (int, float):
-        least = max((limit.ge for limit in limits if isinstance(limit, Ge)), default=-inf)
-        most = min((limit.le for limit in limits if isinstance(limit, Le)), default=inf)
-        if kind is int:
-            return lambda value: isinstance(value, int) and least <= value <= most
-        return lambda value: fits(value) and least <= value <= most
-    shortest = max((limit.min_length for limit in limits if isinstance(limit, MinLen)), default=0)
-    longest = min((limit.max_length for limit in limits if isinstance(limit, MaxLen)), default=inf)
-    if (shortest, longest) == (0, inf):
+    least = max((getattr(limit, "ge", getattr(limit, "min_length", -inf)) for limit in limits), default=-inf)
+    most = min((getattr(limit, "le", getattr(limit, "max_length", inf)) for limit in limits), default=inf)
+    if (least, most) == (-inf, inf):
         return fits
-    return lambda value: fits(value) and shortest <= len(value) <= longest
+    if kind is int:
+        return lambda value: isinstance(value, int) and least <= value <= most
+    if kind is float:
+        return lambda value: fits(value) and least <= value <= most
+    return lambda value: fits(value) and least <= len(value) <= most
 
 
 def _either(first: Validator, second: Validator) -> Validator:

@@ -23,6 +23,7 @@ def test_a_body_that_fits_is_as_it_was() -> None:
         {"memory_mb": "512"},
         {"memory_mb": 2**40},
         {"cpu_cores": float("nan")},
+        {"cpu_cores": -0.5},
         {"tags": "a\0b"},
         {"ostype": "x" * 65},
         {"unprivileged": "no"},
