@@ -13,7 +13,7 @@ import msgspec
 from nanny_ops.agent import backoff
 from nanny_ops.agent.client import ApiClient
 from nanny_ops.errors import NannyError, Rejected, Unreachable
-from nanny_ops.protocol.operation import OpenOperations
+from nanny_ops.protocol.operation import OpenOperation
 from nanny_ops.protocol.realtime import (
     CHANNELS,
     RELEASED_CHANNELS,
@@ -32,6 +32,12 @@ PATH = "/api/realtime"
 #: Event IDs that are valid in a header; after any other, polling for open orders finds what was missed.
 _SENDABLE = re.compile(r"[!-~]{1,256}")
 Submit = Callable[[str, str, dict[str, Any]], None]
+
+
+class _OpenOrders(msgspec.Struct):
+    """``OpenOperations`` with undecoded items, so that a malformed one does not hide the others."""
+
+    items: list[msgspec.Raw]
 
 
 class Link:
@@ -84,9 +90,13 @@ class Link:
         """Poll for open orders; a failure is ignored until the next poll."""
         path = f"/api/agent/{quote(self._agent_id, safe='')}/operations?state=open"
         try:
-            response = (await self._client.request("GET", path)).read(OpenOperations)
-            for item in response.items:
-                self._submit(item.topic, "create", item.record)
+            for item in (await self._client.request("GET", path)).read(_OpenOrders).items:
+                try:
+                    order = msgspec.json.decode(item, type=OpenOperation)
+                except (msgspec.MsgspecError, RecursionError) as error:
+                    log.warning("event=malformed_order reason=%r", str(error))
+                else:
+                    self._submit(order.topic, "create", order.record)
             self._caught_up()
         except NannyError as error:
             log.info("event=pull_failed reason=%r", error.message)

@@ -161,6 +161,17 @@ def test_open_orders_are_asked_for_after_each_connection() -> None:
     assert ("GET", f"/api/agent/{AGENT}/operations") in run.plane.requests
 
 
+@pytest.mark.parametrize("malformed", [{"topic": "patch_operations"}, {"topic": 1, "record": {}}, None])
+async def test_a_malformed_open_order_does_not_hide_the_others(malformed: object) -> None:
+    plane = FakeControlPlane()
+    items = [malformed, {"topic": "patch_operations", "record": patch_record("op-7")}]
+    plane.rules.append(lambda _request: httpx.Response(200, json={"items": items}))
+    run = Run(plane)
+    await run.link.pull()
+    await run.client.close()
+    assert (run.got, run.caught_up) == ([("patch_operations", "create", "op-7")], 1)
+
+
 def test_malformed_events_are_passed_over() -> None:
     bad = (
         b'event: record\nid: 1\ndata: {"action":\n\n'
