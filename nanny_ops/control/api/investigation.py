@@ -19,7 +19,7 @@ from nanny_ops.control.services import investigation as service
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import transcript as transcripts
 from nanny_ops.control.services.investigator import Turn
-from nanny_ops.control.services.principal import HostAgent, is_legacy
+from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import BadRequest, ValidationFailed
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import (
@@ -104,7 +104,7 @@ async def append_investigation_turn(
     answer = await control.investigator.run_turn(caller, investigation_id, turn)
     content: object = answer.content
     if turn.uses_shell and isinstance(content, DiagnosticStep):
-        content = control.legacy.write_step(content, strings=is_legacy(caller))
+        content = control.legacy.write_step(content, strings=control.legacy.is_older_agent(caller))
     return ChatCompletion(
         id=f"chatcmpl-{uuid.uuid4()}",
         created=int(control.clock().timestamp()),

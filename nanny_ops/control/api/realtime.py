@@ -16,7 +16,7 @@ from nanny_ops.control.api.streams import UNBOUND_LIFETIME, StreamResponse, noti
 from nanny_ops.control.services import duplicate
 from nanny_ops.control.services import realtime as service
 from nanny_ops.control.services.limit import Quota
-from nanny_ops.control.services.principal import HostAgent, is_legacy
+from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
 from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
 
@@ -65,7 +65,7 @@ async def _open(request: Request, control: State, peer: str, last_event_id: str 
             "Too many streams are open from this address without a subscription.", retry_after=UNBOUND_LIFETIME
         )
     stream = control.streams.open(peer, owner, position_of(last_event_id))
-    if is_legacy(caller):
+    if control.legacy.is_older_agent(caller):
         stream.opening = control.legacy.greeting(stream.client_id)
     return StreamResponse(control.streams, stream)
 
@@ -110,10 +110,11 @@ async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
         raise NotFound("No stream is open under this clientId; open one with GET /api/realtime.")
     if stream.owner not in {None, agent.id}:
         raise Forbidden("This stream was opened by somebody else.")
-    stream.translate = control.legacy.to_event if is_legacy(agent) else None
+    is_older = control.legacy.is_older_agent(agent)
+    stream.translate = control.legacy.to_event if is_older else None
     replaced = control.streams.bind(stream, agent.id, agent.id, frozenset(body.subscriptions))
     missed = await control.streams.replays.get(service.Subscription(agent.id, stream.topics, stream.last_seen))
-    items = [item for item in missed.items if not is_legacy(agent) or control.legacy.may_repeat(item.payload)]
+    items = [item for item in missed.items if not is_older or control.legacy.may_repeat(item.payload)]
     frames = [(item.seq, data) for item in items if (data := stream.encode(item.seq, item.payload)) is not None]
     if missed.gap is not None and stream.translate is None:
         frames = _after(missed.gap, frames)

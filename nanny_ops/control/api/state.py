@@ -42,6 +42,9 @@ Take = Callable[[HostAgent, SystemMetrics, bytes], Awaitable[None]]
 class Translator(Protocol):
     """Translates for older agents; see :mod:`nanny_ops.control.legacy`."""
 
+    def is_older_agent(self, caller: object) -> bool:
+        """Return whether a caller needs the translation."""
+
     def read_action(self, raw: bytes) -> dict[str, Any] | None:
         """Return a body of ``POST /api/agent`` that is of the older dialect, None for any other."""
 

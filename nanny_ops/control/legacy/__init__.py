@@ -7,6 +7,7 @@ No lower layer imports this package: the app gives it to the API as its
 from nanny_ops.control.legacy.action import answer_action as answer_action
 from nanny_ops.control.legacy.action import read_action as read_action
 from nanny_ops.control.legacy.event import greeting as greeting
+from nanny_ops.control.legacy.event import is_older_agent as is_older_agent
 from nanny_ops.control.legacy.event import may_repeat as may_repeat
 from nanny_ops.control.legacy.event import rename_fields as rename_fields
 from nanny_ops.control.legacy.event import to_event as to_event

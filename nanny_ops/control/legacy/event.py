@@ -6,12 +6,19 @@ from typing import Any
 from pydantic_core import from_json
 
 from nanny_ops.control.legacy.order import to_legacy
+from nanny_ops.control.services.principal import HostAgent
+from nanny_ops.protocol.dialect import NANNYAGENT
 
 #: Names of fields, by the report that has them.
 FIELDS = {
     "cluster": {"px_cluster_id": "cluster_id", "name": "cluster_name"},
     "node": {"nodeid": "node_id", "pveversion": "pve_version"},
 }
+
+
+def is_older_agent(caller: object) -> bool:
+    """Return whether a caller is an agent of this dialect."""
+    return isinstance(caller, HostAgent) and caller.dialect == NANNYAGENT
 
 
 def greeting(client_id: str) -> bytes:

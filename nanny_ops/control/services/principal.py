@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.dialect import API_V1, NANNYAGENT, Dialect
+from nanny_ops.protocol.dialect import API_V1, Dialect
 from nanny_ops.protocol.token import Scope
 
 Role = Literal["viewer", "operator", "admin"]
@@ -129,8 +129,3 @@ class HostAgent:
 
 
 Principal = Person | HostAgent
-
-
-def is_legacy(caller: object) -> bool:
-    """Return whether an agent uses the dialect of NannyAgent 0.0.15."""
-    return isinstance(caller, HostAgent) and caller.dialect == NANNYAGENT

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nanny_ops.control.legacy.event import greeting, may_repeat, rename_fields, to_event
+from nanny_ops.control.legacy.event import greeting, is_older_agent, may_repeat, rename_fields, to_event
 from nanny_ops.control.legacy.order import read_packages
-from nanny_ops.control.services.principal import HostAgent, Person, is_legacy
+from nanny_ops.control.services.principal import HostAgent, Person
 
 ASKED = {
     "id": "inv-1",
@@ -47,9 +47,9 @@ def test_an_order_is_told_again_only_before_it_began() -> None:
 
 
 def test_only_agents_speak_a_dialect() -> None:
-    assert is_legacy(HostAgent("agent-1", "team", "pve1", dialect="nannyagent"))
-    assert not is_legacy(HostAgent("agent-1", "team", "pve1"))
-    assert not is_legacy(Person("user-1", "a@example.com", "a", False, {}))
+    assert is_older_agent(HostAgent("agent-1", "team", "pve1", dialect="nannyagent"))
+    assert not is_older_agent(HostAgent("agent-1", "team", "pve1"))
+    assert not is_older_agent(Person("user-1", "a@example.com", "a", False, {}))
 
 
 @pytest.mark.parametrize(
