@@ -1,5 +1,6 @@
 """Entry points of the installed programs; if a library is missing, they say what to install."""
 
+import gc
 import importlib
 import sys
 
@@ -8,6 +9,7 @@ from nanny_ops.cli.missing_extra import advice
 
 def operator() -> None:
     """Run ``nanny-ops``."""
+    gc.set_threshold(20_000)  # the default slows down imports, and traverses a long list many times while it is built
     _run("nanny-ops", "nanny_ops.cli.operator", "cli")
 
 
@@ -27,4 +29,7 @@ def _run(program: str, module: str, extra: str) -> None:
     except ModuleNotFoundError as error:
         sys.stderr.write(f"{program}: This {advice(error, extra)}\n")
         sys.exit(2)
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    finally:
+        gc.freeze()  # otherwise the exit traverses all modules several times

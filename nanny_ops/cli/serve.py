@@ -201,7 +201,6 @@ class Server(uvicorn.Server):
         await super().startup(sockets)
         gc.collect()
         gc.freeze()
-        gc.set_threshold(20_000)  # by default a long list is traversed many times while it is built
 
     async def on_tick(self, counter: int) -> bool:
         """Notify systemd when the store is open; exit if it cannot be opened, instead of answering 503 forever."""
