@@ -2,8 +2,9 @@
 
 import hashlib
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from datetime import datetime
+from functools import cache
 
 from nanny_ops.control.services import audit
 from nanny_ops.control.services.principal import Person, Principal
@@ -47,12 +48,12 @@ def ship(tx: Tx, now: datetime) -> None:
             )
 
 
-def shipped_scripts() -> Iterator[tuple[str, str, bytes, str]]:
-    """Yield id, name, content and SHA-256 of each shipped script."""
-    for name in SERVED:
-        content = assembled(f"{name}.sh")
-        checksum = hashlib.sha256(content).hexdigest()
-        yield identifier(name, checksum), name, content, checksum
+@cache
+def shipped_scripts() -> tuple[tuple[str, str, bytes, str], ...]:
+    """Return id, name, content and SHA-256 of each shipped script."""
+    contents = {name: assembled(f"{name}.sh") for name in SERVED}
+    checksums = {name: hashlib.sha256(content).hexdigest() for name, content in contents.items()}
+    return tuple((identifier(name, checksums[name]), name, contents[name], checksums[name]) for name in SERVED)
 
 
 def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Script, bool]:
