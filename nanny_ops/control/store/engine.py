@@ -14,7 +14,7 @@ def make_engine(url: str, *, pool_size: int, query_only: bool = False) -> Engine
         url = url.replace("postgresql://", "postgresql+psycopg://", 1).replace(
             "postgres://", "postgresql+psycopg://", 1
         )
-        return create_engine(url, pool_size=pool_size, max_overflow=2, pool_pre_ping=True)
+        return create_engine(url, pool_size=pool_size, max_overflow=2, pool_pre_ping=True, use_native_hstore=False)
     engine = create_engine(
         url,
         pool_size=pool_size,

@@ -44,7 +44,7 @@ def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
     else:
         store: PostgresStore = request.getfixturevalue("postgres_store")
         store.reset()
-        opened = Database(store.url)
+        opened = store.open()
     opened.start()
     yield opened
     opened.close()

@@ -1,6 +1,10 @@
 """One PostgreSQL database for all tests of a process: emptying it costs a fraction of copying it."""
 
 import psycopg
+from sqlalchemy import event
+
+from nanny_ops.control.store.database import Database
+from tests.unit.control.postgres_connections import APPLICATION, Connections
 
 NAME, TEMPLATE = "store", "migrated"
 #: Changes with each statement that defines or analyzes something.
@@ -14,8 +18,9 @@ _USED_TABLES = """
 SELECT oid::regclass::text FROM pg_class
 WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace AND pg_relation_size(oid) > 0
 """
-_END_OTHERS = """
+_END_OTHERS = f"""
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
+AND (application_name <> '{APPLICATION}' OR state LIKE 'idle in transaction%')
 """
 _RESTART_SEQUENCES = "SELECT setval(seqrelid, seqstart, false) FROM pg_sequence"
 
@@ -43,12 +48,20 @@ class PostgresStore:
         for table, rows in self._seeds.items():
             execute(f"INSERT INTO {table} SELECT * FROM json_populate_recordset(NULL::{table}, %s)", [rows])
 
+    def open(self) -> Database:
+        """Return the store, on the connections of earlier tests."""
+        database = Database(self.url)
+        for engine in (database.engine, database._reading):
+            event.listen(engine, "do_connect", self._reused.connect)
+        return database
+
     def close(self) -> None:
+        self._reused.close()
         self._connection.close()
 
     def _copy(self) -> None:
         create(self._server, NAME, template=TEMPLATE)
-        self._connection = _connect(self.url)
+        self._connection, self._reused = _connect(self.url), Connections()
         execute = self._connection.execute
         execute("SET session_replication_role = replica")  # no triggers and no foreign keys
         self._catalog = execute(_CATALOG).fetchone()
