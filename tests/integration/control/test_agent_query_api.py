@@ -1,8 +1,6 @@
 """What an agent told minutes ago does not keep an order from being placed: a real agent is asked whether it holds."""
 
 import os
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +10,7 @@ import pytest
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
+from tests import forked_program
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.test_token_api import own, until
 
@@ -27,13 +26,11 @@ class Node:
     policy: Path
     log: Path
     operator: httpx.Client
-    child: "subprocess.Popen[bytes] | None" = None
+    child: forked_program.Process | None = None
 
     def start(self) -> None:
-        program = Path(sys.executable).parent / "nanny-agent"
-        with self.log.open("ab") as log:
-            begun = log.tell()
-            self.child = subprocess.Popen([program, "run"], env=self.env, stdout=log, stderr=log)
+        begun = self.log.stat().st_size if self.log.exists() else 0
+        self.child = forked_program.start(["nanny-agent", "run"], self.env, self.log)
         until(lambda: b"event=link_up" in self.log.read_bytes()[begun:])
 
     def stop(self) -> None:
