@@ -39,9 +39,14 @@ PLACES = {
 UNITS = (".service", ".socket", ".slice", ".timer", ".path", ".target", ".conf")
 _BUILD_DEADLINE = 120.0
 LAUNCHER = """#!/{home}/bin/python -I
+import gc
 import sys
 
+gc.disable()  # what is imported stays, and collecting among it would be a quarter of the start
 from {module} import main
+
+gc.freeze()
+gc.enable()
 
 if __name__ == "__main__":
     sys.exit(main())

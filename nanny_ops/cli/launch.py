@@ -24,11 +24,14 @@ def helper() -> None:
 
 
 def _run(program: str, module: str, extra: str) -> None:
+    gc.disable()  # what is imported stays, and collecting among it would be a quarter of the start
     try:
         main = importlib.import_module(module).main
     except ModuleNotFoundError as error:
         sys.stderr.write(f"{program}: This {advice(error, extra)}\n")
         sys.exit(2)
+    gc.freeze()
+    gc.enable()
     try:
         sys.exit(main())
     finally:
