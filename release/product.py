@@ -21,6 +21,8 @@ class Product:
     files: Mapping[str, str]
     #: Whether it includes the collection, whose roles the bundled playbooks use.
     collection: bool = False
+    #: Folders of the source that it never imports; its wheel lacks them, so that no machine has to compile them.
+    without: tuple[str, ...] = ()
 
 
 AGENT = Product(
@@ -33,6 +35,7 @@ AGENT = Product(
         "product.sh": "wheelhouse/agent.sh",
         "agent.toml": "debian/agent.toml",
     },
+    without=("nanny_ops/control/", "nanny_ops/lab/"),
 )
 #: Includes Ansible, to run playbooks.
 CONTROL_PLANE = Product(

@@ -4,7 +4,7 @@ import re
 import shutil
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from nanny_ops.errors import SettingsError
@@ -54,12 +54,14 @@ def built_at(environ: Mapping[str, str], root: Path = ROOT) -> int:
     return int(text) if done.exit_code == 0 and text.isdecimal() else SOME_TIME
 
 
-def own_wheel(version: str, epoch: int, into: Path, root: Path = ROOT) -> Path:
-    """Build the project's wheel under a version into a directory and return it. Raises MachineError."""
+def own_wheel(version: str, epoch: int, into: Path, without: Sequence[str] = (), root: Path = ROOT) -> Path:
+    """Build the project's wheel of a version, without some folders, into a directory. Raises MachineError."""
     with tempfile.TemporaryDirectory(prefix="nanny-source-") as scratch:
         tree = Path(scratch)
         for name in SOURCES:
             _copy(root / name, tree / name)
+        for folder in without:
+            shutil.rmtree(tree / folder)
         text = (tree / VERSION_FILE).read_text("utf-8")
         (tree / VERSION_FILE).write_text(_VERSION.sub(f'__version__ = "{version}"', text), "utf-8")
         build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(into)]

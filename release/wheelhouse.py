@@ -49,7 +49,7 @@ def wheels_of(
     """Return the project's own wheel and all that a product needs, with pip as the last. Raises MachineError."""
     found = fetch(locks_of(product), machine, cache)
     scratch.mkdir()
-    own = Wheel(own_wheel(version, epoch, scratch))
+    own = Wheel(own_wheel(version, epoch, scratch, product.without))
     return sorted([own, *found], key=lambda wheel: (wheel.name == "pip", wheel.path.name))
 
 

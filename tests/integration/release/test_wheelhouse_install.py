@@ -27,8 +27,8 @@ pytestmark = [
 DEADLINE = 300
 EPOCH = 1_760_000_000
 VERSION = "9.0.0"
-#: The agent's wheels, since they are few, with the collection that the control plane's wheelhouse carries.
-PRODUCT = replace(AGENT, collection=True)
+#: The agent's wheels, since they are few, with the code and the collection that the control plane's wheelhouse carries.
+PRODUCT = replace(AGENT, collection=True, without=())
 #: Asks what is installed for the playbook, for all that lie beside it, and for the environment of a run.
 ASK = """
 import json
