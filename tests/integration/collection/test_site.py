@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.house.tree import ROOT
+from tests.integration.collection.conftest import quick_start
 
 ROLES = {
     "control_plane/tasks/main": """
@@ -72,6 +73,7 @@ def test_the_token_is_ended(
     home, told = collections.parent, collections.parent / "told"
     (home / "site.json").write_text(json.dumps({"all": {"children": groups, "vars": {"told": str(told)}}}))
     environ = {
+        **quick_start(home.parent),
         "PATH": os.environ["PATH"],
         "HOME": str(home),
         "LC_ALL": "C.UTF-8",
