@@ -2,8 +2,14 @@
 
 The runs of a series follow each other on one lab. What came between them (runs of a shell, files of the machine) is
 made up for in ``BEFORE``; what cannot be alike stands in ``UNLIKE`` with its reason, and counts as not equal.
+
+In each series a program is started by its script once for each exit code. Its other runs call its ``main`` in this
+process where they can, since Python's start would be most of their time.
 """
 
+import contextlib
+import importlib
+import io
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -11,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.lab.image import cache_dir
-from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.lab import PROGRAMS, Lab
 from nanny_ops.machine.run import run
 from tests.integration.conformance.rig_lab import opened
 from tests.integration.conformance.transcript import Transcript, differ, transcripts
@@ -31,6 +37,8 @@ SERIES = {
 REAL = {"8.4": frozenset({101, 102}), "9.2": frozenset({301, 302})}
 #: What root had in its environment.
 ENVIRON = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "TERM": "linux"}
+#: Commands that replace their process, or give its streams to another.
+OWN_PROCESS = {("pct", "exec"), ("pct", "push"), ("pct", "pull")}
 CONTENT = "what the recorded container holds, or has been given by the kernel"
 BRIDGE = "the lab has no bridges"
 UNLIKE = {
@@ -53,6 +61,7 @@ def _first(lab: Lab) -> None:
     lab.cluster.update(103, tags=None, rootfs="local:103/vm-103-disk-0.raw,size=1G")
 
 
+Runner = Callable[[Lab, list[str], str | None], tuple[int | None, bytes, bytes]]
 BEFORE: dict[tuple[str, str], Callable[[Lab], None]] = {
     ("pct_query_exec", "list"): _first,
     ("pct_mutate", "push_ok"): _first,
@@ -73,12 +82,16 @@ def test_runs_are_as_recorded(series: str, tmp_path_factory: pytest.TempPathFact
     runs = [found for found in transcripts() if found.series == series]
     files = tmp_path_factory.mktemp("files")
     equal, unlike, wrong = 0, [], {}
+    started: set[tuple[object, ...]] = set()
     with opened(runs[0].release, tmp_path_factory.mktemp("lab"), cache_dir({}), REAL[runs[0].release]) as lab:
         for recorded in runs:
             BEFORE.get((series, recorded.name), lambda _lab: None)(lab)
             if not recorded.supported:
                 continue
-            found = compare(lab, recorded, files)
+            sort = (recorded.argv[0], recorded.exit_code)
+            own = sort not in started or recorded.argv[:2] in OWN_PROCESS or recorded.stdin is not None
+            started.add(sort)
+            found = compare(lab, recorded, files, _start if own else _call)
             if {recorded.name, f"{series}/{recorded.name}"} & UNLIKE.keys():
                 unlike.append(recorded.name)
             elif found:
@@ -93,17 +106,27 @@ def test_runs_are_as_recorded(series: str, tmp_path_factory: pytest.TempPathFact
     assert equal >= SERIES[series][1], told
 
 
-def compare(lab: Lab, recorded: Transcript, files: Path) -> list[str]:
+def compare(lab: Lab, recorded: Transcript, files: Path, runner: Runner) -> list[str]:
     """Make a recorded run on a lab and return how it differs."""
-    program = lab.nodes[0].bin_dir / recorded.argv[0]
-    words = [_here(word, files) for word in recorded.argv[1:]]
-    done = run(
-        [str(program), *words], timeout=60, stdin=recorded.stdin.encode() if recorded.stdin else None, env=ENVIRON
-    )
-    said = [
-        stream.decode("utf-8", "backslashreplace").replace(str(files), "/tmp") for stream in (done.stdout, done.stderr)
-    ]
-    return differ(recorded, done.exit_code, *said)
+    argv = [recorded.argv[0], *(_here(word, files) for word in recorded.argv[1:])]
+    code, *streams = runner(lab, argv, recorded.stdin)
+    said = [stream.decode("utf-8", "backslashreplace").replace(str(files), "/tmp") for stream in streams]
+    return differ(recorded, code, *said)
+
+
+def _start(lab: Lab, argv: list[str], stdin: str | None) -> tuple[int | None, bytes, bytes]:
+    program = lab.nodes[0].bin_dir / argv[0]
+    done = run([str(program), *argv[1:]], timeout=60, stdin=stdin.encode() if stdin else None, env=ENVIRON)
+    return done.exit_code, done.stdout, done.stderr
+
+
+def _call(lab: Lab, argv: list[str], _stdin: str | None) -> tuple[int | None, bytes, bytes]:
+    module, first = PROGRAMS[argv[0]]
+    main = importlib.import_module(f"nanny_ops.lab.{module}").main
+    out, err = (io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True) for _ in range(2))
+    with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+        code = main([str(lab.home), lab.nodes[0].name, lab.prefix, *first, *argv[1:]])
+    return code, out.buffer.getvalue(), err.buffer.getvalue()
 
 
 def _here(word: str, files: Path) -> str:
