@@ -34,6 +34,8 @@ MAX_RUNTIME = 3600
 DISK, MEMORY = 640 << 20, 384
 #: Bytes of a file system in memory, at most.
 _ARCHIVE_CAP = 64 << 20
+#: The last three, like a plain CPU, spare the emulator work that such a machine does not need.
+_KERNEL_OPTIONS = "console=ttyS0 panic=-1 quiet mitigations=off nokaslr cryptomgr.notests"
 _INIT = """#!/bin/busybox sh
 b=/bin/busybox
 $b mount -t proc proc /proc
@@ -104,10 +106,10 @@ class EmulatedMachine:
         self.socket.unlink(missing_ok=True)
         argv = [
             *("timeout", str(MAX_RUNTIME)),  # its creator may be killed
-            *("qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "max", "-m", str(MEMORY)),
+            *("qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "qemu64", "-m", str(MEMORY)),
             *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", f"file:{self.console}"),
             *("-kernel", str(self.boot / "kernel"), "-initrd", str(self.boot / "initramfs")),
-            *("-append", "console=ttyS0 panic=-1 quiet", "-device", "virtio-serial"),
+            *("-append", _KERNEL_OPTIONS, "-device", "virtio-serial"),
             *("-drive", f"file={self.disk},format=raw,if=virtio"),
             *("-chardev", f"socket,path={self.socket},server=on,wait=off,id=agent"),
             *("-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"),
