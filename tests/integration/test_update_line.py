@@ -2,6 +2,7 @@
 
 import contextlib
 import socket
+import ssl
 import struct
 import threading
 import time
@@ -18,6 +19,8 @@ from tests.fakes.updating import CONTENT, UpdatingAgent
 #: Bytes after which a line breaks: more than a try must bring.
 BREAK = 70_000
 RESET = struct.pack("ii", 1, 0)
+#: The line is not encrypted, and each transport would load all authorities.
+NO_AUTHORITIES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 Treat = Callable[[socket.socket, int], None]
 
 
@@ -64,7 +67,7 @@ class Way(httpx.AsyncBaseTransport):
         patience = {**request.extensions["timeout"], "read": self.silence}
         real = httpx.Request("GET", url, headers=request.headers, extensions={"timeout": patience})
         # A connection is used once here: the server closes it after each answer.
-        return await httpx.AsyncHTTPTransport().handle_async_request(real)
+        return await httpx.AsyncHTTPTransport(verify=NO_AUTHORITIES).handle_async_request(real)
 
 
 @contextlib.contextmanager

@@ -11,16 +11,12 @@ from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from release.package import build
 from release.source import version_of
-from release.wheel import architecture
+from tests.built import built_package
 from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, make_server
 from tests.machines.agent_node import CODE, GUEST_IMAGE, AgentNode
 from tests.tiers import SUITES, is_full, suite_of
-
-#: When the package was made, in seconds of the epoch; any time will do.
-EPOCH = 1_760_000_000
 
 
 def need_machines() -> None:
@@ -31,7 +27,7 @@ def need_machines() -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out on the newer Debian what ``./run test full`` alone runs there, and what one Debian proves."""
+    """Repeat tests on the newer Debian only in ``./run test full``, and never those that one Debian proves."""
     twice = [item for item in items if suite_of(item.nodeid) == SUITES[1] and not _wanted(item)]
     if twice:
         config.hook.pytest_deselected(items=twice)
@@ -41,9 +37,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def _wanted(item: pytest.Item) -> bool:
     if not item.nodeid.startswith("tests/machines/"):
         return True
-    if is_full():
-        return item.get_closest_marker("one_debian") is None
-    return item.get_closest_marker("each_debian") is not None
+    return is_full() and item.get_closest_marker("one_debian") is None
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -56,7 +50,7 @@ def _no_abandoned_machines() -> None:
 @pytest.fixture(scope="session")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The package of what is being tested."""
-    return build(version_of(), EPOCH, tmp_path_factory.mktemp("package"), architecture(), compression=0)
+    return built_package(tmp_path_factory, version_of())
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,8 @@ from tests.steps import step
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 #: Carries one verb out in a process of its own, which then ends; and asks the helper, as the daemon's user.
 HERE = """
-import sys
+import gc, sys
+gc.disable()
 from pathlib import Path
 from nanny_ops.errors import NannyError
 from nanny_ops.machine.frame import HEAD, read_verb, write_reply
@@ -22,6 +23,7 @@ try:
 except NannyError as wrong:
     answer = wrong
 sys.stdout.buffer.write(write_reply(answer))
+gc.freeze()
 """
 ASK = """
 import os, pwd, socket, sys

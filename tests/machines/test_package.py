@@ -16,8 +16,8 @@ from nanny_ops.lab.file_tree import differences, of_system
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from release.package import build
-from release.wheel import architecture
+from release.source import version_of
+from tests.built import built_package
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.tls_door import TlsDoor
@@ -25,8 +25,7 @@ from tests.machines.tls_door import TlsDoor
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 SUITES = ("bookworm", "trixie")
-EPOCH = 1_760_000_000
-OLD, NEW = "9.0.0", "9.0.1"
+OLD, NEW = version_of(), "9.0.1"
 WITHIN = 60.0
 DISTRIBUTIONS = "import importlib.metadata as m; print(sorted((d.name, d.version) for d in m.distributions()))"
 JOB = """#!/bin/sh
@@ -45,8 +44,7 @@ POLICY = 'modes = ["dry-run", "apply"]\ntargets = ["host"]\n'
 
 @pytest.fixture(scope="module")
 def packages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    folder = tmp_path_factory.mktemp("packages")
-    return {version: build(version, EPOCH, folder, architecture(), compression=0) for version in (OLD, NEW)}
+    return {version: built_package(tmp_path_factory, version) for version in (OLD, NEW)}
 
 
 @dataclass
@@ -97,9 +95,12 @@ class Node:
         """Wait until something holds."""
         ends = time.monotonic() + WITHIN
         while not true():
-            journal = self.machine.run(["journalctl", "--no-pager", "-n", "60"]).stdout.decode()
-            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{journal}"
+            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{self.journal()}"
             time.sleep(0.3)
+
+    def journal(self) -> str:
+        """Return the end of the machine's journal."""
+        return self.machine.run(["journalctl", "--no-pager", "-n", "60"]).stdout.decode()
 
 
 @pytest.fixture(scope="module", params=SUITES)
@@ -122,7 +123,6 @@ def node(
         yield Node(machine, packages, door, operator, admin, of_system(machine.rootfs), python)
 
 
-@pytest.mark.each_debian
 def test_it_installs_without_internet_beside_an_untouched_python(node: Node) -> None:
     said = node.install(OLD)
     assert "nanny-agent register && systemctl enable --now nanny-agent" in said
@@ -144,7 +144,6 @@ def test_without_an_identity_nothing_fails_and_nothing_is_tried_again(node: Node
     assert node.machine.run(["systemctl", "is-enabled", "nanny-agent.service"]).stdout == b"disabled\n"
 
 
-@pytest.mark.each_debian
 def test_it_registers_with_a_token_and_reports(node: Node) -> None:
     answer = node.admin.post("/api/enrollment-tokens", json={"name": node.machine.hostname})
     assert answer.status_code == 201, answer.text

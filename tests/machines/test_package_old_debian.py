@@ -10,8 +10,6 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.deb import build as build_deb
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.machine.run import ProcessResult, run
-from release.package import build
-from release.wheel import architecture
 from tests.machines.conftest import need_machines
 
 # The first run has to make the image.
@@ -21,11 +19,10 @@ HAS = (Deb("python3", "3.9.2-3"), Deb("systemd", "247.3-7+deb11u7"))
 
 
 @pytest.fixture(scope="module")
-def root(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+def root(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator[Path]:
     need_machines()
     home = tmp_path_factory.mktemp("bullseye")
-    files = [build_deb(deb, home / "debs") for deb in HAS]
-    files.append(build("9.0.0", 1_760_000_000, home / "debs", architecture(), compression=0))
+    files = [*(build_deb(deb, home / "debs") for deb in HAS), package]
     lay_image(debian_image(cache_dir(dict(os.environ)), suite="bullseye"), home / "root")
     try:
         for file in files:

@@ -170,7 +170,6 @@ def test_it_stays_small(site: Site) -> None:
 
 
 @pytest.mark.rows("F9")
-@pytest.mark.each_debian
 def test_host_and_container_are_patched(site: Site) -> None:
     """The host first dry: nothing changes; then what apt does writes to /usr, which the units keep closed."""
     node = site.node

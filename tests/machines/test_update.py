@@ -17,18 +17,20 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.archive import unpack
 from release.wheel import MACHINES, Wheel, architecture
-from release.wheelhouse import build, manifest, pack, requirements
+from release.wheelhouse import manifest, pack, requirements
+from tests.built import EPOCH, built_wheelhouse
 from tests.integration.control.conftest import make_server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.tls_door import TlsDoor
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
-EPOCH = 1_760_000_000
 OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"
 #: What makes a release that installs and passes its self-test, and ends at each start.
 CRASH = "\n\nasync def run_until_signal(settings: object, world: object) -> None:\n    raise SystemExit(1)\n"
 #: Seconds for an update with three failed starts.
 WITHIN = 180.0
+#: Waiting less for restarts is all that differs from the shipped units.
+DROP_INS = "/etc/systemd/system/nanny-agent.service.d"
 POLICY = 'operations = ["patch", "update"]\n'
 
 
@@ -81,16 +83,18 @@ class Site:
         """Wait until something holds."""
         ends = time.monotonic() + WITHIN
         while not true():
-            journal = self.machine.run(["journalctl", "--no-pager", "--output=cat", "-n", "60"]).stdout.decode()
-            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{journal}"
-            time.sleep(1)
+            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{self.journal()}"
+            time.sleep(0.5)
+
+    def journal(self) -> str:
+        """Return the end of the machine's journal."""
+        return self.machine.run(["journalctl", "--no-pager", "--output=cat", "-n", "60"]).stdout.decode()
 
 
 @pytest.fixture(scope="module")
 def houses(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    place, machine = tmp_path_factory.mktemp("wheelhouses"), MACHINES[architecture()]
-    made = {version: build(version, EPOCH, place, machine) for version in (OLD, NEW, BAD)}
-    return {**made, BAD: broken(made[BAD], place / "bad")}
+    made = {version: built_wheelhouse(tmp_path_factory, version) for version in (OLD, NEW, BAD)}
+    return {**made, BAD: broken(made[BAD], tmp_path_factory.mktemp("wheelhouse") / "bad")}
 
 
 @pytest.fixture(scope="module")
@@ -127,6 +131,8 @@ def install(machine: SystemdMachine, house: Path, door: TlsDoor, admin: httpx.Cl
     settings += f'url = "{door.url}"\nca_file = "/etc/nanny-ops/ca.pem"\n'
     # A helper of the version before keeps a third one out until it ends; the shipped minute would only be waited for.
     machine.must("sh", "-c", "echo 'idle_seconds = 2' >>/etc/nanny-ops/helper.toml")
+    machine.must("sh", "-c", f"mkdir {DROP_INS} && printf '[Service]\\nRestartSec=1\\n' >{DROP_INS}/restart.conf")
+    machine.must("systemctl", "daemon-reload")
     files = {"agent.toml": settings, "ca.pem": door.ca_pem, "policy.toml": POLICY, "token": token}
     for name, text in files.items():
         content = text.encode() if isinstance(text, str) else text

@@ -13,13 +13,12 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.archive import unpack
-from release.wheel import MACHINES, architecture
-from release.wheelhouse import PACKAGING, build
+from release.wheelhouse import PACKAGING
+from tests.built import built_wheelhouse
 from tests.machines.conftest import need_machines
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
-EPOCH = 1_760_000_000
 VERSION = "9.0.0"
 INSTALL = ("/root/house/install.sh", "--service")
 #: Where Debian's own Python and its libraries lie.
@@ -29,7 +28,7 @@ PYTHON = ("/usr/lib/python3", "/usr/local/lib/python3")
 @pytest.fixture(scope="module")
 def house(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheelhouse")
-    unpack(build(VERSION, EPOCH, place, MACHINES[architecture()]), place / "house")
+    unpack(built_wheelhouse(tmp_path_factory, VERSION), place / "house")
     return place / "house"
 
 
@@ -62,6 +61,7 @@ def test_one_file_makes_a_service_beside_an_untouched_python(machine: SystemdMac
     changed = [line.split(": ")[1] for line in differences(before, snapshot(machine.rootfs))]
     assert [path for path in changed if path.startswith(PYTHON)] == []
     assert "/opt/nanny-agent/bin" in changed
+    assert [path for path in changed if "/nanny_ops/control" in path or "/nanny_ops/lab" in path] == []
     assert machine.must("systemctl", "is-active", "nanny-agent-helper.socket").strip() == "active"
     assert machine.must("systemctl", "is-system-running").strip() == "running"
     shown = machine.must("systemctl", "show", "--value", "--property=ExecStart", "nanny-agent.service")

@@ -17,9 +17,14 @@ EPOCH = 1_760_000_000
 ROOTS = ("./opt/nanny-agent/", "./etc/nanny-ops/", "./usr/lib/s", "./usr/lib/tmpfiles.d/", "./usr/share/doc/")
 
 
+def built(folder: Path) -> Path:
+    """Build it hardly compressed; the test of docs/getting-started.md builds and installs it at the default level."""
+    return build("9.0.0rc1", EPOCH, folder, architecture(), compression=0)
+
+
 @pytest.fixture(scope="module")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build("9.0.0rc1", EPOCH, tmp_path_factory.mktemp("package"), architecture())
+    return built(tmp_path_factory.mktemp("package"))
 
 
 def ask(*argv: str | Path) -> str:
@@ -60,7 +65,7 @@ def test_each_python_has_its_compiled_parts(package: Path) -> None:
 def test_it_is_the_same_to_the_byte_whoever_builds_it_when(package: Path, tmp_path: Path) -> None:
     before = os.umask(0o077)
     try:
-        again = build("9.0.0rc1", EPOCH, tmp_path, architecture())
+        again = built(tmp_path)
     finally:
         os.umask(before)
     assert again.read_bytes() == package.read_bytes()
