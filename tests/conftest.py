@@ -27,7 +27,8 @@ pytest_plugins = ["tests.tiers"]
 settings.register_profile("unhurried", deadline=None)
 settings.load_profile("unhurried")
 # Hypothesis also draws the literals of imported modules, which vary with the selection of tests and are slow to find.
-providers._get_local_constants = Constants
+if os.environ.get("NANNY_TEST_FULL") != "true":
+    providers._get_local_constants = Constants
 
 # With Python's thresholds the garbage collector takes a large share of importing, and of the tests.
 gc.set_threshold(100_000, 20, 20)
