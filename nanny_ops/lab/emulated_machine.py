@@ -34,8 +34,8 @@ MAX_RUNTIME = 3600
 DISK, MEMORY = 640 << 20, 384
 #: Bytes of a file system in memory, at most.
 _ARCHIVE_CAP = 64 << 20
-#: The last three, like a plain CPU, spare the emulator work that such a machine does not need.
-_KERNEL_OPTIONS = "console=ttyS0 panic=-1 quiet mitigations=off nokaslr cryptomgr.notests"
+#: All after "quiet" spares the emulator work; at random addresses it would translate each program at every start.
+_KERNEL_OPTIONS = "console=ttyS0 panic=-1 quiet mitigations=off nokaslr norandmaps cryptomgr.notests"
 _INIT = """#!/bin/busybox sh
 b=/bin/busybox
 $b mount -t proc proc /proc
