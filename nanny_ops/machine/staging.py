@@ -41,7 +41,7 @@ DEADLINE = 900.0
 CHUNK_SIZE = 2**20
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8"}
 #: The archive's own pip and its options: no other source, nothing without a hash.
-PIP = "pip.whl/pip"
+PIP = "pip.whl"
 PIP_ARGUMENTS = (
     "install", "--quiet", "--no-input", "--disable-pip-version-check", "--no-cache-dir", "--no-index",
     "--require-hashes",
@@ -160,7 +160,9 @@ def _install(
     shutil.rmtree(home, ignore_errors=True)
     words = ["--find-links", str(tree / WHEELS), "--requirement", str(tree / REQUIREMENTS)]
     _run(run, [python, "-I", "-m", "venv", "--without-pip", str(home)], versions)
-    _run(run, [str(home / "bin/python"), "-I", str(tree / PIP), *PIP_ARGUMENTS, *words], versions)
+    # From its zip file pip would start a second later: Python compiles each module there twice.
+    _run(run, [python, "-I", "-m", "zipfile", "--extract", str(tree / PIP), str(work / "pip")], versions)
+    _run(run, [str(home / "bin/python"), "-I", "-B", str(work / "pip/pip"), *PIP_ARGUMENTS, *words], versions)
     output = _run(run, [str(home / "bin/nanny-agent"), "--version"], versions)
     if output.split()[-1:] != [version]:
         raise refusal(f"The installed program reports {output!r}, not version {version}.")

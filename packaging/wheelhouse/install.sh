@@ -164,8 +164,11 @@ if [ ! -e "$home/manifest.json" ]; then
     rm -rf "$home"
     mkdir -p "$prefix/versions"
     "$python" -I -m venv --without-pip "$home"
-    "$home/bin/python" -I "$here/pip.whl/pip" install --quiet --no-input --disable-pip-version-check --no-cache-dir \
+    # From its zip file pip would start a second later: Python compiles each module there twice.
+    "$python" -I -m zipfile --extract "$here/pip.whl" "$home/.pip"
+    "$home/bin/python" -I -B "$home/.pip/pip" install --quiet --no-input --disable-pip-version-check --no-cache-dir \
         --no-index --find-links "$here/wheels" --require-hashes --requirement "$here/requirements.txt"
+    rm -r "$home/.pip"
     "$home/bin/$program" --version >/dev/null || die "the new version does not start; what was there is unchanged"
     if [ -d "$here/ansible" ]; then
         cp -R "$here/ansible" "$home/ansible"

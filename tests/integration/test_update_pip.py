@@ -15,7 +15,7 @@ import pytest
 
 from nanny_ops.errors import VerbRefused
 from nanny_ops.machine.run import ProcessResult, run
-from nanny_ops.machine.staging import PIP, stage
+from nanny_ops.machine.staging import stage
 from nanny_ops.machine.update_verbs import StageUpdate
 from nanny_ops.machine.versions import Versions
 from release.source import ROOT
@@ -77,7 +77,7 @@ def left(versions: Versions) -> set[str]:
 
 def kill_inside_pip(argv: Sequence[str], **given: Any) -> ProcessResult:
     """Run a program, and kill it while it unpacks when it is pip."""
-    if not any(word.endswith(PIP) for word in argv):
+    if "install" not in argv:
         return run(argv, **given)
     home = Path(argv[0]).parents[1]
     ends = time.monotonic() + 60

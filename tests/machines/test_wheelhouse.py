@@ -62,6 +62,8 @@ def test_one_file_makes_a_service_beside_an_untouched_python(machine: SystemdMac
     assert [path for path in changed if path.startswith(PYTHON)] == []
     assert "/opt/nanny-agent/bin" in changed
     assert [path for path in changed if "/nanny_ops/control" in path or "/nanny_ops/lab" in path] == []
+    assert [path for path in changed if "/pip/" in path] == []
+    assert any("/nanny_ops/machine/__pycache__/drain_job" in path for path in changed), "its user cannot write bytecode"
     assert machine.must("systemctl", "is-active", "nanny-agent-helper.socket").strip() == "active"
     assert machine.must("systemctl", "is-system-running").strip() == "running"
     shown = machine.must("systemctl", "show", "--value", "--property=ExecStart", "nanny-agent.service")
