@@ -155,7 +155,7 @@ $found" ;;
 release() { # key of os-release
     file=$root/etc/os-release
     [ -e "$file" ] || file=$root/usr/lib/os-release
-    sed -n "s/^$1=//p" "$file" 2>/dev/null | head -n 1 | tr -d "\"'"
+    sed -n "/^$1=/ { s/^$1=//; s/[\"']//g; p; q; }" "$file" 2>/dev/null || :
 }
 
 # Exit, because this script does not support this system; "family" names the supported ones.

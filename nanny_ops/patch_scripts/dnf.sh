@@ -91,16 +91,18 @@ if [ -n "$incomplete" ]; then
     fi
 fi
 
-# Advisories: whether there are any, and which packages have an uninstalled security advisory.
+# Advisories: which packages have an uninstalled security advisory, and whether there are any at all.
 if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
 exclusions=''
 # shellcheck disable=SC2086 # two words
-if dnf_ -q $advisories --all; then packages_in "$said"; fi >"$work/advised"
-# shellcheck disable=SC2086
 if dnf_ -q $advisories --security; then packages_in "$said"; fi >"$work/security"
+has_security=true
+if [ ! -s "$work/security" ]; then # the list of all advisories is long, and needed only here
+    # shellcheck disable=SC2086
+    if dnf_ -q $advisories --all; then packages_in "$said"; fi >"$work/advised"
+    [ -s "$work/advised" ] || has_security=false
+fi
 exclusions=$wanted
-has_security=false
-if [ -s "$work/advised" ]; then has_security=true; fi
 if $security_only && ! $has_security; then
     fail 2 "--security-only: no repository of this system marks security updates."
 fi

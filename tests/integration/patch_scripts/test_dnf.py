@@ -38,6 +38,13 @@ def test_security_updates_are_named_with_their_versions(fedora):
     assert words[-2:] == ["curl-0:8.11.1-5.fc42", "libcurl-0:8.11.1-5.fc42"]
 
 
+def test_without_a_pending_security_update_the_other_advisories_show_that_none_is_one(fedora):
+    answers = fedora.case / "answers"
+    answers.write_text(answers.read_text().replace("0 advisories-security", "0 -"))
+    done = fedora.patch(["dash"], "dnf", "--dry-run")
+    assert {one["security"] for one in told(done)["packages"] if one["version"]} == {False}
+
+
 @pytest.mark.rows("C2")
 @pytest.mark.parametrize(
     "release", ["ID=centos\nVERSION_ID=7\n", "ID=rhel\nVERSION_ID=7.9\n", "ID=amzn\nVERSION_ID=2\n"]
