@@ -92,6 +92,10 @@ echo "lists='%(state)s/lists/'"
 _APT = """#!/bin/sh
 cat %(state)s/upgradable
 """
+#: Knows no package, so sizes are estimated.
+_APT_CACHE = """#!/bin/sh
+exit 100
+"""
 _DPKG = """#!/bin/sh
 echo "$*" >>%(state)s/repairs
 [ ! -f %(state)s/repaired ] || cp %(state)s/repaired %(state)s/status
@@ -121,6 +125,7 @@ PROGRAMS = {
     "apt": _APT,
     "apt-mark": _APT_MARK,
     "apt-config": _APT_CONFIG,
+    "apt-cache": _APT_CACHE,
     "dpkg-query": _DPKG_QUERY,
     "dpkg": _DPKG,
 }
