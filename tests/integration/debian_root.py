@@ -1,6 +1,5 @@
 """The shipped apt script on each Debian that is still met, in a process namespace of its own, under three shells."""
 
-import hashlib
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,6 +11,7 @@ from nanny_ops.lab import demo_guest
 from nanny_ops.lab.apt_repository import OFFERED
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.lab.machine_image import machine_image
+from nanny_ops.lab.tree import tree_hash
 from nanny_ops.machine.packages.note import Notes, read
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
@@ -64,20 +64,8 @@ class Root:
 
     def digest(self) -> dict[str, str]:
         """Map each path to its kind, owner, rights, time of change and content."""
-        found: dict[str, str] = {}
-        for folder, folders, files in os.walk(self.path):
-            for name in [*folders, *files]:
-                path = Path(folder, name)
-                relative, told = str(path.relative_to(self.path)), path.lstat()
-                if relative not in VOLATILE:
-                    found[relative] = f"{told.st_mode} {told.st_uid} {told.st_gid} {told.st_mtime_ns} {_content(path)}"
-        return found
-
-
-def _content(path: Path) -> str:
-    if path.is_symlink():
-        return str(path.readlink())
-    return hashlib.sha256(path.read_bytes()).hexdigest() if path.is_file() else ""
+        found = tree_hash(self.path, times=True)
+        return {path: digest for path, digest in found.items() if path not in VOLATILE}
 
 
 def _image(suite: str) -> Path:

@@ -1,9 +1,12 @@
 """The recursive hash of a file system."""
 
+import os
+import time
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.lab import tree
 from nanny_ops.lab.tree import tree_hash
 
 
@@ -43,3 +46,22 @@ def test_a_touched_file_is_the_same(root: Path) -> None:
     before = tree_hash(root)
     (root / "etc/conf").touch()
     assert tree_hash(root) == before
+
+
+def test_times_count_on_demand(root: Path) -> None:
+    before = tree_hash(root, times=True)
+    os.utime(root / "etc/conf", (0, 0))
+    assert changed(before, tree_hash(root, times=True)) == {"etc/conf"}
+
+
+def test_a_settled_file_is_read_again_after_a_write_that_keeps_size_and_mtime(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tree, "SETTLED", -1)
+    conf, before = root / "etc/conf", tree_hash(root)
+    old = conf.stat()
+    while conf.stat().st_ctime_ns == old.st_ctime_ns:  # the clock of files is coarse
+        time.sleep(0.001)
+        conf.write_text("y")
+    os.utime(conf, ns=(old.st_atime_ns, old.st_mtime_ns))
+    assert changed(before, tree_hash(root)) == {"etc/conf"}
