@@ -25,6 +25,8 @@ MEMORY_FILES = (
     (r"^\d+:memory:(.+)$", "memory", "memory.usage_in_bytes"),
 )
 DROPPED = "mac_admin mac_override sys_time sys_module sys_rawio sys_boot"
+#: Process id and start time of each container's last known init; the lab's API asks at each request about a guest.
+_INITS: dict["Container", tuple[int, int]] = {}
 
 
 def missing() -> list[str]:
@@ -136,6 +138,14 @@ class Container:
 
     def pid(self) -> int | None:
         """Return the process id of its init on this host, None when it does not run."""
+        if (known := _INITS.get(self)) and _start_time(known[0]) == known[1]:
+            return known[0]
+        pid = self._ask_pid()
+        if pid is not None and (started := _start_time(pid)) is not None:
+            _INITS[self] = (pid, started)
+        return pid
+
+    def _ask_pid(self) -> int | None:
         result = self._tool("lxc-info", "--pid", "--no-humanize")
         text = result.stdout.decode(errors="replace").strip()
         return int(text) if result.exit_code == 0 and text.isdigit() and int(text) > 0 else None
@@ -224,6 +234,15 @@ def age(pid: int, proc: Path = Path("/proc")) -> int:
     except (OSError, ValueError):
         return 0  # it has ended meanwhile
     return max(0, int(up - started / os.sysconf("SC_CLK_TCK")))
+
+
+def _start_time(pid: int) -> int | None:
+    """Return the clock tick at which a process began, None if it has ended."""
+    try:
+        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+    except OSError:
+        return None
+    return None if fields[0] in (b"Z", b"X") else int(fields[19])
 
 
 def _memory(pid: int) -> int:

@@ -62,7 +62,7 @@ class MachineContainer(Container):
 
     def pid(self) -> int | None:
         """Return the process id of its init in the machine, None when either does not run."""
-        return super().pid() if self.machine.running else None
+        return self._ask_pid() if self.machine.running else None
 
     def usage(self) -> Usage | None:
         """Return what it uses now, None when it does not run; a machine's groups do not count memory."""
