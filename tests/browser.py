@@ -13,6 +13,8 @@ from nanny_ops.lab import browser
 
 #: Milliseconds to wait for a condition.
 PATIENCE = 60_000
+#: Pages of tests are gone before optimizing their scripts in the background pays.
+SHORT_LIVED = "--js-flags=--no-maglev --no-turbofan --single-threaded"
 expect.set_options(timeout=PATIENCE)
 
 
@@ -21,7 +23,7 @@ def chromium() -> Iterator[Browser]:
     """Return the browser of this module. Skips where there is none; with CI=true that is a failure."""
     if browser.find() is None:
         pytest.fail(browser.MISSING) if os.environ.get("CI") == "true" else pytest.skip(browser.MISSING)
-    with browser.launch() as running:
+    with browser.launch(SHORT_LIVED) as running:
         yield running
 
 

@@ -100,7 +100,9 @@ def _save_screenshot(page: Page, file: Path) -> None:
 def violations(page: Page, layout_only: bool = False) -> list[str]:
     """Return what axe finds."""
     if not page.evaluate("() => 'axe' in window"):
-        page.evaluate(Axe().axe_script)
+        session = page.context.new_cdp_session(page)  # unlike with page.evaluate, V8 reuses the compiled script
+        session.send("Runtime.evaluate", {"expression": Axe().axe_script})
+        session.detach()
     options = {"runOnly": LAYOUT_RULES if layout_only else RULES, "resultTypes": ["violations"], "preload": False}
     found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
     return [f"{rule['id']}: {node['html']} {node['failureSummary']}" for rule in found for node in rule["nodes"][:2]]

@@ -21,12 +21,12 @@ def find() -> str | None:
 
 
 @contextlib.contextmanager
-def launch() -> Iterator[Browser]:
-    """Run Chromium; meanwhile this thread cannot run another event loop. Raises MachineError."""
+def launch(*flags: str) -> Iterator[Browser]:
+    """Run Chromium with more flags; meanwhile this thread cannot run another event loop. Raises MachineError."""
     if (program := find()) is None:
         raise MachineError(MISSING)
     with (
         sync_playwright() as playwright,
-        contextlib.closing(playwright.chromium.launch(executable_path=program, args=FLAGS)) as browser,
+        contextlib.closing(playwright.chromium.launch(executable_path=program, args=[*FLAGS, *flags])) as browser,
     ):
         yield browser
