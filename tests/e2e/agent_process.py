@@ -78,7 +78,6 @@ class AgentProcess:
             "NANNY_AGENT_PVE_TOKEN_FILE": str(secret),
             "NANNY_AGENT_PVE_CA_FILE": str(self.lab.ca_file),
             "NANNY_AGENT_POLICY_FILE": str(policy),
-            "NANNY_AGENT_METRICS_INTERVAL": "5",
             "NANNY_AGENT_PROXMOX_INTERVAL": "30",
             **self.settings,
         }

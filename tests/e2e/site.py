@@ -24,7 +24,8 @@ from tests.integration.control.conftest import make_server, sign_in
 
 #: Seconds for one program in a container, and for an operation to reach its end.
 INSIDE, END = 60, 90
-PAUSE = 0.1
+#: Seconds between two looks: for a moment that passes, and for a state that lasts.
+PAUSE, LONG_PAUSE = 0.1, 0.5
 #: Control planes that start at once: each keeps a core busy for some seconds, and has a deadline.
 STARTS = threading.BoundedSemaphore(os.cpu_count() or 1)
 
@@ -148,10 +149,11 @@ class Site:
     ) -> dict[str, Any]:
         """Wait until an operation has one of these statuses, by default any end; a control plane that is away waits."""
         wanted, found = {str(status) for status in statuses}, operation
-        ends = time.monotonic() + deadline
+        began, longest = time.monotonic(), LONG_PAUSE if wanted <= ENDED else PAUSE
         while found["status"] not in wanted:
-            assert time.monotonic() < ends, f"still {found['status']}: {found}\n{self.logs()}"
-            time.sleep(PAUSE)
+            waited = time.monotonic() - began
+            assert waited < deadline, f"still {found['status']}: {found}\n{self.logs()}"
+            time.sleep(min(PAUSE + waited / 5, longest))
             with contextlib.suppress(httpx.TransportError):
                 found = self.look(operation["id"])
         return found
@@ -192,9 +194,9 @@ class Site:
         assert answer.status_code == 200, answer.text
 
 
-def until(true: Callable[[], object], what: str, deadline: float = END) -> None:
-    """Wait until something holds, asked every tenth of a second; ``what`` names it in the message of a failure."""
+def until(true: Callable[[], object], what: str, deadline: float = END, pause: float = PAUSE) -> None:
+    """Wait until something holds, asked every ``pause`` seconds; ``what`` names it in the message of a failure."""
     ends = time.monotonic() + deadline
     while not true():
         assert time.monotonic() < ends, f"not within {deadline:.0f} s: {what}"
-        time.sleep(PAUSE)
+        time.sleep(pause)

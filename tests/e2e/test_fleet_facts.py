@@ -11,10 +11,11 @@ import pytest
 
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.clock import parse_stamp
-from tests.e2e.site import Site, until
+from tests.e2e.site import LONG_PAUSE, Site, until
 
 pytestmark = pytest.mark.lxc
 
+AGENT_SETTINGS = {"NANNY_AGENT_METRICS_INTERVAL": "5"}
 #: Seconds within which the next reading of Proxmox VE has come: the shortest interval there is, and some air.
 NEXT_CYCLE = 60
 MIB = 1024 * 1024
@@ -38,7 +39,7 @@ def where(site: Site, vmid: int) -> str | None:
 @pytest.mark.rows("G0-ME-01", "G0-ME-02", "G0-ME-04")
 def test_the_figures_of_a_host_are_its_own(site: Site) -> None:
     address = f"/api/agent/{site.post.agent.id}/metrics"
-    until(lambda: len(site.rows(address)) >= 3, "three readings")
+    until(lambda: len(site.rows(address)) >= 3, "three readings", pause=LONG_PAUSE)
     reading = site.operator.get(f"{address}/latest").json()["reading"]
     memory = psutil.virtual_memory()
     assert (reading["hostname"], reading["os"]) == (socket.gethostname(), "linux")
@@ -72,7 +73,12 @@ def test_an_agent_is_shown_as_it_is(site: Site) -> None:
 def test_two_agents_tell_of_one_cluster(site: Site, lab: Lab) -> None:
     """One of the two speaks for the nodes without an agent, too."""
     wanted = {one.vmid: one for one in lab.cluster.list_guests()}
-    until(lambda: {one["vmid"] for one in site.rows("/api/proxmox/guests")} == set(wanted), "all guests", NEXT_CYCLE)
+    until(
+        lambda: {one["vmid"] for one in site.rows("/api/proxmox/guests")} == set(wanted),
+        "all guests",
+        NEXT_CYCLE,
+        LONG_PAUSE,
+    )
     (cluster,) = site.rows("/api/proxmox/clusters")
     assert (cluster["cluster_name"], cluster["nodes"], cluster["quorate"]) == ("labcluster", 5, 1)
     assert {one["name"] for one in site.rows("/api/proxmox/nodes")} == set(lab.cluster.nodes)
@@ -98,13 +104,13 @@ def test_a_migrated_guest_moves_and_a_destroyed_one_is_gone(site: Site, lab: Lab
     machines = [one for one in lab.cluster.list_guests(kind="qemu") if one.node in {here, there}]
     mover = next(one for one in machines if one.node == here)
     goner = next(one for one in machines if one.node == there)
-    until(lambda: where(site, mover.vmid) == here and where(site, goner.vmid) == there, "both", NEXT_CYCLE)
+    until(lambda: where(site, mover.vmid) == here and where(site, goner.vmid) == there, "both", NEXT_CYCLE, LONG_PAUSE)
     before = guest(site, mover.vmid)
     lab.migrate(mover.vmid, there)
     lab.destroy(goner.vmid)
     try:
-        until(lambda: where(site, mover.vmid) == there, "the move", NEXT_CYCLE)
-        until(lambda: guest(site, goner.vmid, gone=True), "the end", NEXT_CYCLE)
+        until(lambda: where(site, mover.vmid) == there, "the move", NEXT_CYCLE, LONG_PAUSE)
+        until(lambda: guest(site, goner.vmid, gone=True), "the end", NEXT_CYCLE, LONG_PAUSE)
     finally:
         lab.migrate(mover.vmid, here)
         lab.cluster.create(goner)

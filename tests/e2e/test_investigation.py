@@ -13,7 +13,7 @@ from nanny_ops.diagnosis.rule import load_rules
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import PROGRAM
-from tests.e2e.site import Site, until
+from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.fakes.model import ModelServer, resolution, serve_model
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(300)]
@@ -92,7 +92,7 @@ def place(site: Site, address: str, **fields: str) -> str:
 
 
 def ended(site: Site, address: str) -> Any:
-    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the order", 200)
+    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the order", 200, LONG_PAUSE)
     return site.operator.get(address).json()
 
 

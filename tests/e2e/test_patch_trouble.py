@@ -14,7 +14,7 @@ from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.storage import Storage
 from tests import served_page
 from tests.e2e.agent_process import processes_naming
-from tests.e2e.site import Site, until
+from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.lab_fixtures import need_real_containers
 
 pytestmark = pytest.mark.lxc
@@ -68,7 +68,12 @@ def test_a_question_that_nobody_answers_is_told_while_it_waits_then_ended_and_wh
     site.lab.repository(vmid).add(Deb("nanny-demo-lib", "2.6-1", scripts={"postinst": ASKS}))
     operation = site.order(only=["nanny-demo-lib"], timeout_seconds=TIME)
     until((root / "asked").exists, "the question", 90)
-    until(lambda: "What shall be done?" in site.look(operation["id"])["reason"], "people learn of the silence", 60)
+    until(
+        lambda: "What shall be done?" in site.look(operation["id"])["reason"],
+        "people learn of the silence",
+        60,
+        LONG_PAUSE,
+    )
     asked = site.look(operation["id"])
     assert asked["status"] == "running"
     assert "has printed nothing since" in asked["reason"]

@@ -23,7 +23,7 @@ from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.verbs import ProxmoxAccess
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import keepers
-from tests.e2e.site import Site, until
+from tests.e2e.site import LONG_PAUSE, Site, until
 
 pytestmark = pytest.mark.timeout(400)
 
@@ -131,10 +131,10 @@ def test_a_snapshot_has_its_row_and_goes_by_order_and_nobody_elses_does(site: Si
         assert code != 0
         assert said.count("\n") == 1, said
 
-    until(lambda: name in reported(site), "the inventory has seen it", 120)
+    until(lambda: name in reported(site), "the inventory has seen it", 120, LONG_PAUSE)
     with Client(as_admin(site.lab)) as person:
         snapshot.delete(person, Guest("pve1", "lxc", site.post.vmid), name)
-    until(lambda: name in rows(site, state="gone"), "it is told as gone", 120)
+    until(lambda: name in rows(site, state="gone"), "it is told as gone", 120, LONG_PAUSE)
 
 
 @pytest.mark.rows("F6", "F8")
