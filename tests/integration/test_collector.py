@@ -18,6 +18,7 @@ from nanny_ops.protocol.inventory import InventoryReport
 
 #: Seconds for a response: where it will come, and where the test waits in vain.
 PATIENT, IMPATIENT = 120.0, 1.0
+REPORT = TypeAdapter(InventoryReport)
 
 
 @pytest.fixture(scope="module", params=["8.4", "9.2"])
@@ -75,7 +76,7 @@ class Agent:
         order = ReadProxmox(access=self.access, acknowledged=self.serial, seconds=DAY, **values)
         found = self.reader.read(order)
         self.serial = found.serial
-        TypeAdapter(InventoryReport).validate_python({"at": "now", **found.values})
+        REPORT.validate_python({"at": "now", **found.values})
         return found.values
 
 
