@@ -4,7 +4,7 @@ import json
 
 from nanny_ops.patch_scripts.assembled import scripts
 from tests.house.support_table import RECORD, RELEASES, ROWS, main, render
-from tests.integration.test_apt_releases import RELEASES as TESTED
+from tests.integration.debian_root import RELEASES as TESTED
 
 DEBIAN = {"bullseye": "Debian 11", "bookworm": "Debian 12", "trixie": "Debian 13"}
 

@@ -8,7 +8,7 @@ from nanny_ops.lab.apt_repository import AptRepository
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.image import configured_mirror
 from nanny_ops.machine.run import run
-from tests.integration.debian_root import ALL, RELEASES, Root, root
+from tests.integration.debian_root import ALL, Root, root
 
 __all__ = ["root"]
 
@@ -25,7 +25,6 @@ NEWS = """nanny-demo-lib (2.6-1) unstable; urgency=low
 
 
 @pytest.mark.rows("F1", "F17")
-@pytest.mark.parametrize("root", RELEASES, indirect=True)
 def test_a_dry_run_changes_nothing_and_an_upgrade_keeps_what_the_administrator_wrote(root: Root) -> None:
     for cache in ("pkgcache.bin", "srcpkgcache.bin"):  # as where apt was never used
         (root.path / "var/cache/apt" / cache).unlink(missing_ok=True)
