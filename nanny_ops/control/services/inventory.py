@@ -6,6 +6,7 @@ from other agents is ignored, so that two agents cannot contradict each other.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -34,7 +35,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
-from nanny_ops.protocol.inventory import Fact, InventoryAnswer, InventoryReport
+from nanny_ops.protocol.inventory import UNNAMED, Fact, InventoryAnswer, InventoryReport
 
 Body = dict[str, Any]
 #: Days that raw usage and failed tasks are kept; older ones are not stored.
@@ -59,8 +60,10 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, now
     require_current_team(tx, agent)
     agents.change(tx, agent.id, last_seen=seen)
     last = store.reporter(tx, agent.id)
+    if report.node == UNNAMED and last is not None:  # it has restarted and cannot read Proxmox VE yet
+        report = replace(report, node=last.node)
     place = _place(tx, agent, report, decoded, seen)
-    if place.cluster_pk is not None:
+    if place.cluster_pk is not None and report.node != UNNAMED:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
     context = _seen(tx, agent, report, decoded, at, seen, place, last)
     guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]

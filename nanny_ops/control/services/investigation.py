@@ -25,6 +25,7 @@ from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope
 from nanny_ops.protocol.feature import INVESTIGATION
+from nanny_ops.protocol.inventory import UNNAMED
 from nanny_ops.protocol.investigation import (
     DEFAULT_TIMEOUT,
     IN_PROGRESS,
@@ -185,7 +186,7 @@ def _require_running(tx: Tx, agent: Agent, guest: Guest) -> None:
     if guest.status == "stopped":
         raise Conflict(f"{name} is stopped. Start it, or investigate its node {guest.node}.", vmid=guest.vmid)
     reporter = inventory.reporter(tx, agent.id)
-    if reporter is not None and reporter.node not in {"", guest.node}:
+    if reporter is not None and reporter.node not in {"", UNNAMED, guest.node}:
         raise Conflict(f"{name} runs on {guest.node}; only an agent on that node can investigate it.", vmid=guest.vmid)
 
 

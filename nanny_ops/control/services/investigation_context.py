@@ -14,6 +14,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.inventory import UNNAMED
 
 #: Events that may explain a problem, with their descriptions.
 CHANGES = {
@@ -78,7 +79,7 @@ def _agent(tx: Tx, operation: Operation) -> Agent:
 
 def _node_name(tx: Tx, agent: Agent) -> str:
     reporter = inventory.reporter(tx, agent.id)
-    return reporter.node if reporter else agent.hostname.partition(".")[0]
+    return reporter.node if reporter and reporter.node != UNNAMED else agent.hostname.partition(".")[0]
 
 
 def _is_relevant(record: dict[str, Any], agent: Agent, objects: set[str]) -> bool:

@@ -7,9 +7,10 @@ from nanny_ops.control.store.lease import NOT_STARTED
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.proxmox_tables import guests, reporters
 from nanny_ops.control.store.tables import agents, operations
+from nanny_ops.protocol.inventory import UNNAMED
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
-_MOVED = (guests.c.node != reporters.c.node) & guests.c.unknown_since.is_(None)
+_MOVED = (guests.c.node != reporters.c.node) & (reporters.c.node != UNNAMED) & guests.c.unknown_since.is_(None)
 #: Built once, since each claim and each sweep uses them.
 _MISPLACED = (
     select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at", "scope")))

@@ -9,8 +9,10 @@ from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import inventory as store
 from nanny_ops.control.store import proxmox as things
 from nanny_ops.control.store.database import Database
+from nanny_ops.control.store.proxmox_tables import reporters
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.inventory import UNNAMED
 from tests.unit.control.services.fleet_site import REPORT, TEAM, Site
 
 
@@ -38,6 +40,18 @@ def test_all_agents_together_tell_of_each_thing_once(site: Site) -> None:
     clusters, total = site.database.read_now(lambda tx: things.cluster_page(tx, TEAM, 10, 0))
     assert (total, clusters[0].reported_by, "guests" in clusters[0].body) == (1, "agent-pve1", False)
     assert site.events() == []
+
+
+@pytest.mark.parametrize("stored_as", ["", UNNAMED])
+def test_agents_that_cannot_name_their_nodes_keep_them(site: Site, stored_as: str) -> None:
+    site.all_say()
+    ids = [agent.id for agent in site.agents.values()]
+    if stored_as:  # by release 0.1.0
+        site.database.write_now(lambda tx: tx.connection.execute(reporters.update().values(node=stored_as)))
+    for node in (*site.nodes, "pve3"):
+        site.says(node, {"at": stamp(site.now + timedelta(minutes=1)), "node": UNNAMED})
+        known = site.database.read_now(lambda tx: store.reporters_by_agent(tx, ids))
+        assert [known[one].node for one in ids] == [stored_as or name for name in site.nodes]
 
 
 def test_two_agents_never_tell_a_guest_differently(site: Site) -> None:

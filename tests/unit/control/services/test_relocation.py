@@ -13,6 +13,8 @@ from nanny_ops.control.store import inventory
 from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.store.proxmox_tables import reporters
+from nanny_ops.protocol.inventory import UNNAMED
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
 from tests.unit.control.services import batch_site
@@ -39,6 +41,13 @@ def row(site: Database, operation: Operation) -> Operation:
     found = site.read_now(lambda tx: operations.get(tx, operation.id, "patch", [TEAM]))
     assert found is not None
     return found
+
+
+def test_an_order_stays_with_an_agent_whose_node_is_unknown(site: Database, now: datetime) -> None:
+    order = placed(site, now)
+    site.write_now(lambda tx: tx.connection.execute(reporters.update().values(node=UNNAMED)))
+    assert site.write_now(lambda tx: service.sweep(tx, now)) == []
+    assert (row(site, order).agent_id, row(site, order).status) == ("a1", "pending")
 
 
 def test_the_order_goes_to_the_agent_of_the_new_node(site: Database, now: datetime) -> None:
