@@ -10,21 +10,34 @@ from tests.machines.agent_node import PYTHON, AgentNode
 from tests.steps import step
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
-#: Carries one verb out in a process of its own, which then ends; and asks the helper, as the daemon's user.
+#: Carries out each verb from a socket in a fork, which then ends; starting Python for each would cost far more.
 HERE = """
-import gc, sys
-gc.disable()
+import os, socketserver, sys
 from pathlib import Path
 from nanny_ops.errors import NannyError
 from nanny_ops.machine.frame import HEAD, read_verb, write_reply
 from nanny_ops.machine.perform_job import perform_job
-try:
-    answer = perform_job(read_verb(sys.stdin.buffer.read()[HEAD.size:]), jobs_dir=Path(sys.argv[1]))
-except NannyError as wrong:
-    answer = wrong
-sys.stdout.buffer.write(write_reply(answer))
-gc.freeze()
+class One(socketserver.StreamRequestHandler):
+    def handle(self):
+        verb = read_verb(self.rfile.read(HEAD.unpack(self.rfile.read(HEAD.size))[0]))
+        try:
+            answer = perform_job(verb, jobs_dir=Path(sys.argv[2]))
+        except NannyError as wrong:
+            answer = wrong
+        self.wfile.write(write_reply(answer))
+class Forking(socketserver.ForkingMixIn, socketserver.UnixStreamServer):
+    pass
+server = Forking(sys.argv[1], One)
+os.chmod(sys.argv[1], 0o666)
+if pid := os.fork():
+    print(pid)
+else:
+    os.setsid()
+    for stream in (1, 2):
+        os.dup2(os.open(sys.argv[1] + ".log", os.O_WRONLY | os.O_CREAT | os.O_APPEND), stream)
+    server.serve_forever()
 """
+#: Asks at a socket, as the daemon's user.
 ASK = """
 import os, pwd, socket, sys
 user = pwd.getpwnam("nannyagent")
@@ -36,13 +49,13 @@ with socket.socket(socket.AF_UNIX) as helper:
     while piece := helper.recv(65536):
         sys.stdout.buffer.write(piece)
 """
-SOCKET, HELPER = "/run/nanny-agent-helper.socket", "nanny-agent-helper.service"
+HELPER = "nanny-agent-helper.service"
 
 
-class InOneProcess:
-    """Verbs that processes of root carry out themselves."""
+class OnMachine:
+    """Verbs that are carried out behind a socket of the machine."""
 
-    program, jobs = HERE, "{folder}/jobs"
+    socket: str
 
     def __init__(self, node: AgentNode) -> None:
         self.node = node
@@ -50,24 +63,38 @@ class InOneProcess:
         self.sh = node.sh
 
     def ask(self, verb: HelperVerb) -> HelperAnswer:
-        where = SOCKET if self.program is ASK else f"{self.folder}/jobs"
-        done = self.node.machine.run([PYTHON, "-c", self.program, where], stdin=write_verb(verb))
+        done = self.node.machine.run([PYTHON, "-c", ASK, self.socket], stdin=write_verb(verb))
         assert done.exit_code == 0, done
         assert HEAD.unpack(done.stdout[: HEAD.size])[0] == len(done.stdout) - HEAD.size
         return read_reply(done.stdout[HEAD.size :])
-
-    def end_caller(self) -> None:
-        """It has ended by itself."""
 
     def close(self) -> None:
         """End what a failed test may have left, and its traces."""
         self.sh(f"systemctl kill --signal=KILL 'nanny-job-*' 2>&1; rm -rf {self.folder}")
 
 
-class OverTheSocket(InOneProcess):
+class InOneProcess(OnMachine):
+    """Verbs that processes of root carry out themselves."""
+
+    socket = "/run/bench.socket"
+
+    def __init__(self, node: AgentNode) -> None:
+        super().__init__(node)
+        self.server = int(node.machine.must(PYTHON, "-c", HERE, self.socket, f"{self.folder}/jobs"))
+
+    def end_caller(self) -> None:
+        """It has ended by itself."""
+
+    def close(self) -> None:
+        super().close()
+        errors = self.sh(f"kill {self.server}; cat {self.socket}.log; rm {self.socket} {self.socket}.log")
+        assert "Traceback" not in errors, errors
+
+
+class OverTheSocket(OnMachine):
     """Verbs that the helper carries out, which systemd starts."""
 
-    program = ASK
+    socket = "/run/nanny-agent-helper.socket"
 
     def __init__(self, node: AgentNode) -> None:
         super().__init__(node)
