@@ -5,6 +5,7 @@ import os
 import pytest
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
+from xdist.workermanage import WorkerController
 
 #: The Debians of whole machines.
 SUITES = ("bookworm", "trixie")
@@ -37,8 +38,22 @@ def group_of(nodeid: str) -> str:
 class ByGroup(LoadScopeScheduling):
     """Hands out whole groups; the groups of xdist itself do not reach names in pytest 9."""
 
+    def __init__(self, config: pytest.Config, log: Producer) -> None:
+        super().__init__(config, log)
+        self._injecting: set[WorkerController] = set()
+
     def _split_scope(self, nodeid: str) -> str:
         return group_of(nodeid)
+
+    def _assign_work_unit(self, node: WorkerController) -> None:
+        """Leave the fault injection to one process for each core; in five on two cores it takes a quarter more CPU."""
+        if next(iter(self.workqueue)).startswith(FAULTS):
+            self._injecting &= self.assigned_work.keys()  # without those that crashed
+            if node not in self._injecting and len(self._injecting) >= len(os.sched_getaffinity(0)):
+                node.shutdown()
+                return
+            self._injecting.add(node)
+        super()._assign_work_unit(node)
 
 
 @pytest.hookimpl(optionalhook=True)
