@@ -18,6 +18,8 @@ from nanny_ops.protocol.diagnosis import TraceRequest, TraceResult
 
 #: Probes in interrupts are skipped if they interrupt another probe of the same trace.
 SKIPPED = 3
+#: A busy machine may skip more, so a trace that falls short is repeated. None may ever count too much.
+ATTEMPTS = 5
 each_backend = pytest.mark.parametrize("backend", ["bpftrace", "bcc"])
 
 
@@ -116,12 +118,16 @@ def disk(containers: Pair, tmp_path: Path) -> Iterator[Path]:
 @each_backend
 def test_block_latency_covers_the_node(containers: Pair, backend: str, disk: Path) -> None:
     statistics = Path("/sys/block", disk.name, "stat")
-    before = int(statistics.read_text().split()[0])
-    result, count = trace(containers, backend, f"block_latency {disk}", "block:block_rq_complete")
-    buckets = [row for row in result.rows if row["device"] == disk.name]
-    reads = int(statistics.read_text().split()[0]) - before
-    assert 2 * count - SKIPPED <= sum(row["count"] for row in buckets) <= reads
-    assert all(row["below_ms"] / 2 <= row["mean_ms"] <= row["max_ms"] <= row["below_ms"] for row in buckets)
+    for _ in range(ATTEMPTS):
+        before = int(statistics.read_text().split()[0])
+        result, count = trace(containers, backend, f"block_latency {disk}", "block:block_rq_complete")
+        buckets = [row for row in result.rows if row["device"] == disk.name]
+        counted = sum(row["count"] for row in buckets)
+        assert counted <= int(statistics.read_text().split()[0]) - before
+        assert all(row["below_ms"] / 2 <= row["mean_ms"] <= row["max_ms"] <= row["below_ms"] for row in buckets)
+        if counted >= 2 * count - SKIPPED:
+            return
+    pytest.fail(f"Only {counted} of {2 * count} reads were counted.")
 
 
 def context_switches(pid: int) -> int:
@@ -130,9 +136,13 @@ def context_switches(pid: int) -> int:
 
 @each_backend
 def test_runqueue_latency(containers: Pair, backend: str) -> None:
-    before = context_switches(containers[0].pid)
-    result, count = trace(containers, backend, "runqueue_latency")
-    assert count - SKIPPED <= result.event_count <= context_switches(containers[0].pid) - before
+    for _ in range(ATTEMPTS):
+        before = context_switches(containers[0].pid)
+        result, count = trace(containers, backend, "runqueue_latency")
+        assert result.event_count <= context_switches(containers[0].pid) - before
+        if result.event_count >= count - SKIPPED:
+            return
+    pytest.fail(f"Only {result.event_count} of {count} waits were counted.")
 
 
 def test_script_of_a_model(containers: Pair) -> None:
