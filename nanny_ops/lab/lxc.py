@@ -229,7 +229,7 @@ def _apparmor() -> bool:
 def age(pid: int, proc: Path = Path("/proc")) -> int:
     """Return for how many seconds a process runs; ``proc`` is where procfs describes it."""
     try:
-        started = int((proc / str(pid) / "stat").read_text().rpartition(")")[2].split()[19])
+        started = int(_stat(pid, proc)[19])
         up = float(Path("/proc/uptime").read_text().split()[0])
     except (OSError, ValueError):
         return 0  # it has ended meanwhile
@@ -239,10 +239,15 @@ def age(pid: int, proc: Path = Path("/proc")) -> int:
 def _start_time(pid: int) -> int | None:
     """Return the clock tick at which a process began, None if it has ended."""
     try:
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+        fields = _stat(pid)
     except OSError:
         return None
     return None if fields[0] in (b"Z", b"X") else int(fields[19])
+
+
+def _stat(pid: int, proc: Path = Path("/proc")) -> list[bytes]:
+    """Return the fields of a process after its name, which may contain anything. Raises OSError."""
+    return (proc / str(pid) / "stat").read_bytes().rpartition(b")")[2].split()
 
 
 def _memory(pid: int) -> int:

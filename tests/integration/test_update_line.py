@@ -2,7 +2,6 @@
 
 import contextlib
 import socket
-import ssl
 import struct
 import threading
 import time
@@ -15,12 +14,11 @@ import pytest
 
 from nanny_ops.agent.download import TRIES
 from tests.fakes.updating import CONTENT, UpdatingAgent
+from tests.integration.control.conftest import NO_AUTHORITIES
 
 #: Bytes after which a line breaks: more than a try must bring.
 BREAK = 70_000
 RESET = struct.pack("ii", 1, 0)
-#: The line is not encrypted, and each transport would load all authorities.
-NO_AUTHORITIES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 Treat = Callable[[socket.socket, int], None]
 
 

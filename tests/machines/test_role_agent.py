@@ -18,6 +18,7 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.package import build
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build as build_wheelhouse
+from tests.built import EPOCH
 from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
@@ -27,7 +28,6 @@ from tests.tiers import SUITES
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
-EPOCH = 1_760_000_000
 OLD, NEW = "9.0.0", "9.0.1"
 #: Folders of systemd, where files for it may lie; empty ones stay.
 OF_SYSTEMD = ("/etc/credstore", "/etc/sysusers.d")

@@ -21,6 +21,7 @@ from nanny_ops.protocol.clock import now, stamp
 from release.package import build
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build as build_wheelhouse
+from tests.built import EPOCH
 from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_playbook_api import order
@@ -30,7 +31,6 @@ from tests.machines.tls_door import TlsDoor
 from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
-EPOCH = 1_760_000_000
 OLD, NEW = "9.0.0", "9.0.1"
 NODE = "pve9"
 CREDENTIAL = "/etc/credstore/nanny-agent.token"

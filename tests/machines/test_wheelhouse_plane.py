@@ -15,12 +15,12 @@ from release.archive import unpack
 from release.product import CONTROL_PLANE
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
+from tests.built import EPOCH
 from tests.machines.conftest import need_machines
 from tests.tiers import SUITES
 
 # The first one may have to make the image and to fetch seventy megabytes of wheels.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
-EPOCH = 1_760_000_000
 VERSION = "9.0.0"
 URL = "http://127.0.0.1:8000"
 FOLDER = "/etc/nanny-ops/playbooks"

@@ -10,9 +10,9 @@ import pytest
 
 from release.package import build
 from release.wheel import PYTHONS, architecture
+from tests.built import EPOCH
 
 pytestmark = pytest.mark.skipif(shutil.which("dpkg-deb") is None, reason="Debian packages are made by dpkg-deb.")
-EPOCH = 1_760_000_000
 #: Where a package of this kind may put files.
 ROOTS = ("./opt/nanny-agent/", "./etc/nanny-ops/", "./usr/lib/s", "./usr/lib/tmpfiles.d/", "./usr/share/doc/")
 

@@ -17,6 +17,7 @@ from release.collection import PLACE
 from release.product import AGENT
 from release.wheel import MACHINES, PYTHONS, architecture
 from release.wheelhouse import build
+from tests.built import EPOCH
 
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = [
@@ -25,7 +26,6 @@ pytestmark = [
 ]
 #: Seconds: installing takes eight of processor time, and a machine may have thirty others to do.
 DEADLINE = 300
-EPOCH = 1_760_000_000
 VERSION = "9.0.0"
 #: The agent's wheels, since they are few, with the code and the collection that the control plane's wheelhouse carries.
 PRODUCT = replace(AGENT, collection=True, without=())
