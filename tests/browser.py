@@ -4,12 +4,15 @@ Playwright occupies the event loop of the thread, so a module that uses them has
 """
 
 import os
+import shlex
+import sys
 from collections.abc import Iterator
 
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from nanny_ops.lab import browser
+from tests import without_netlink
 
 #: Milliseconds to wait for a condition.
 PATIENCE = 60_000
@@ -19,11 +22,15 @@ expect.set_options(timeout=PATIENCE)
 
 
 @pytest.fixture(scope="module")
-def chromium() -> Iterator[Browser]:
+def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
     """Return the browser of this module. Skips where there is none; with CI=true that is a failure."""
-    if browser.find() is None:
+    if (program := browser.find()) is None:
         pytest.fail(browser.MISSING) if os.environ.get("CI") == "true" else pytest.skip(browser.MISSING)
-    with browser.launch(SHORT_LIVED) as running:
+    wrapper = tmp_path_factory.mktemp("browser") / "chromium"
+    command = shlex.join([sys.executable, "-I", without_netlink.__file__, program])
+    wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    wrapper.chmod(0o700)
+    with browser.launch(SHORT_LIVED, program=str(wrapper)) as running:
         yield running
 
 

@@ -21,9 +21,9 @@ def find() -> str | None:
 
 
 @contextlib.contextmanager
-def launch(*flags: str) -> Iterator[Browser]:
+def launch(*flags: str, program: str | None = None) -> Iterator[Browser]:
     """Run Chromium with more flags; meanwhile this thread cannot run another event loop. Raises MachineError."""
-    if (program := find()) is None:
+    if (program := program or find()) is None:
         raise MachineError(MISSING)
     with (
         sync_playwright() as playwright,
