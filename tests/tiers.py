@@ -1,11 +1,14 @@
-"""What ``./run test full`` adds, and how the tests of one run are shared among processes."""
+"""What ``./run test repeats`` and ``full`` add, and how the tests of one run are shared among processes."""
 
 import os
+from collections.abc import Iterable
 
 import pytest
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 from xdist.workermanage import WorkerController
+
+from tests import scheduling
 
 #: The Debians of whole machines.
 SUITES = ("bookworm", "trixie")
@@ -13,11 +16,27 @@ SUITES = ("bookworm", "trixie")
 SHARED = ("tests/machines/test_launcher.py", "tests/machines/test_units.py")
 #: Many short tests that never wait. They come last, so that all processes end at the same time.
 FAULTS = "tests/integration/faults/"
+#: The longest modules. They come first, for the same reason.
+LONGEST = (
+    "tests/e2e/test_patch_managers.py",
+    "tests/e2e/test_console.py",
+    "tests/machines/test_getting_started.py",
+    "tests/integration/control/test_openapi.py",
+)
+#: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
+STORE = "tests/unit/control/store/"
 
 
 def is_full() -> bool:
     """Return whether this run is ``./run test full``."""
     return os.environ.get("NANNY_TEST_FULL") == "true"
+
+
+def seeds(values: Iterable[int], first: int) -> list[object]:
+    """Return seeds as parameters; all but the first ones are repeats."""
+    return [
+        seed if place < first else pytest.param(seed, marks=pytest.mark.repeat) for place, seed in enumerate(values)
+    ]
 
 
 def suite_of(nodeid: str) -> str:
@@ -62,6 +81,20 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ByGroup
     return ByGroup(config, log)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Tell the kernel how to schedule a worker."""
+    if (worker := getattr(config, "workerinput", None)) is not None:
+        scheduling.lengthen_time_slice()
+        scheduling.stay_on_one_core(int(worker["workerid"].removeprefix("gw")), worker["workercount"])
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the repeats on PostgreSQL."""
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    if parameters.get("database") == "postgres" and not item.nodeid.startswith(STORE):
+        item.add_marker(pytest.mark.repeat)
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put the fault injection last."""
-    items.sort(key=lambda item: item.nodeid.startswith(FAULTS))
+    """Put the longest modules first and the fault injection last."""
+    items.sort(key=lambda item: item.nodeid.startswith(FAULTS) - item.nodeid.startswith(LONGEST))

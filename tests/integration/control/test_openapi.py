@@ -25,7 +25,8 @@ STREAMS += ["/api/events/{chat_id}"]
 #: These end the tokens with which the test goes on.
 LEFT_OUT = [*STREAMS, "/api/auth/logout", "/api/agents/{agent_id}/revoke"]
 #: Generated requests per operation. Generating costs more than sending, so that all principals send the same ones.
-EXAMPLES = {GenerationMode.POSITIVE: 10, GenerationMode.NEGATIVE: 6}
+FEW = {GenerationMode.POSITIVE: 3, GenerationMode.NEGATIVE: 2}
+MANY = {GenerationMode.POSITIVE: 10, GenerationMode.NEGATIVE: 6}
 #: Requests to an operation that has refused the principal every time.
 AT_THE_GATE = 4
 #: Here the person is an admin, since an operator would be refused.
@@ -36,8 +37,14 @@ TIMEOUT = 180
 pytestmark = pytest.mark.timeout(1800)
 
 
+@pytest.fixture(scope="module", params=[FEW, pytest.param(MANY, marks=pytest.mark.repeat)], ids=["few", "many"])
+def examples(request: pytest.FixtureRequest) -> dict[GenerationMode, int]:
+    """How many requests are generated."""
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def fuzzed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+def fuzzed(tmp_path_factory: pytest.TempPathFactory, examples: dict[GenerationMode, int]) -> Iterator[Server]:
     """A control plane of its own, since what is sent revokes agents and signs people out."""
     server = make_server(tmp_path_factory.mktemp("fuzzed") / "data")
     server.start()
@@ -89,14 +96,14 @@ def known(fuzzed: Server) -> Iterator[Known]:
 
 @pytest.mark.rows("G0-ER-01")
 def test_whatever_is_sent_is_answered_as_documented(
-    fuzzed: Server, document: dict[str, Any], request: pytest.FixtureRequest
+    fuzzed: Server, document: dict[str, Any], examples: dict[GenerationMode, int], request: pytest.FixtureRequest
 ) -> None:
     schema = schemathesis.openapi.from_dict(document).exclude(path=LEFT_OUT)
     operations = [found.ok() for found in schema.get_all_operations()]
     assert len(operations) > 250
     # Deletions come last, parts before the whole, so that the other operations find the resources.
     operations.sort(key=lambda one: (1, -len(one.path)) if one.method.lower() == "delete" else (0, 0))
-    generated = [[case for mode in EXAMPLES for case in generate(operation, mode)] for operation in operations]
+    generated = [[case for mode in examples for case in generate(one, mode, examples[mode])] for one in operations]
     known: Known = request.getfixturevalue("known")  # only now, since its tokens expire
     failures: list[str] = []
     for operation, cases in zip(operations, generated, strict=True):
@@ -115,13 +122,11 @@ def test_whatever_is_sent_is_answered_as_documented(
         assert answer.status_code != 401, f"the token of the {who} ended during the test"
 
 
-def generate(operation: Any, mode: GenerationMode) -> list[Any]:
+def generate(operation: Any, mode: GenerationMode, count: int) -> list[Any]:
     """Return valid or invalid requests, the same in every run."""
     cases: list[Any] = []
 
-    @settings(
-        max_examples=EXAMPLES[mode], derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck)
-    )
+    @settings(max_examples=count, derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck))
     @given(case=operation.as_strategy(mode))
     def collect(case: Any) -> None:
         cases.append(case)

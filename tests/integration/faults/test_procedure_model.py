@@ -53,6 +53,7 @@ from tests.integration.faults.scene import Cast, Scene, enrol
 from tests.integration.faults.schedules import after
 from tests.integration.faults.wire import FAIR, Network, Trouble
 from tests.memory_disk import in_memory
+from tests.tiers import seeds
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
 #: Orders of one play, what all plays together come to, and into how many tests they are split, for as many cores.
@@ -422,7 +423,7 @@ def signatures_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.timeout(600)
 @pytest.mark.rows("F2", "F15")
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", seeds(range(PARTS), first=1))
 def test_whatever_happens_a_patch_is_done_once_and_leaves_its_guest_as_it_says(cast: Cast, part: int) -> None:
     drawn = seed(part) if not EXAMPLES else lambda found: found
     model = drawn(type(f"Part{part}", (ProcedureModel,), {"cast": cast, "runs": 0, "ends": Counter()}))

@@ -18,8 +18,9 @@ from tests.fakes.virtual_time import play
 from tests.integration.faults.scene import Cast, enrol, perform
 from tests.integration.faults.schedules import SCHEDULES, Schedule
 from tests.memory_disk import in_memory
+from tests.tiers import seeds
 
-SEEDS = range(50)
+SEEDS = seeds(range(50), first=5)
 
 
 @pytest.fixture(scope="module")
