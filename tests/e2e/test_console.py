@@ -278,7 +278,7 @@ def test_users_and_the_audit_log(demo: Demo, page: Page, open_console: OpenConso
     submit(page, "Add user", {"E-mail": "new@example.com", "Password": PASSWORD})
     expect(page.get_by_role("row", name="new@example.com")).to_contain_text(MARKUP)
     check_page(page, "users")
-    page.get_by_role("link", name="new@example.com").click()
+    press(page, "new@example.com", "link")
     page.get_by_label("Role", exact=True).select_option("operator")
     submit(page, "Set role")
 
@@ -307,7 +307,7 @@ def test_tokens(demo: Demo, page: Page) -> None:
     secret = page.get_by_label("Secret").input_value()
     assert demo.stage.http.get("/api/auth/me", headers={"Authorization": f"Bearer {secret}"}).status_code == 200
     with page.expect_navigation():
-        page.get_by_role("link", name="Done").click()
+        press(page, "Done", "link")
     assert secret not in page.content()
     check_page(page, "tokens")
     submit(page, "Revoke")
@@ -337,7 +337,7 @@ def test_scripts_and_signatures(page: Page) -> None:
 
 def test_a_playbook_is_checked_and_then_run(page: Page, tmp_path: Path) -> None:
     page.goto("/console/playbooks")
-    page.get_by_role("link", name="note", exact=True).click()
+    press(page, "note", "link")
     submit(page, "Check", {"count": "many", "where": str(tmp_path / "note")})
     expect(page.get_by_role("alert")).to_contain_text("whole number")
     check_page(page, "playbook")
