@@ -21,10 +21,14 @@ def lengthen_time_slice() -> None:
         ctypes.CDLL(None).syscall(number, 0, attributes, 0)
 
 
-def stay_on_one_core(worker: int, workers: int) -> None:
-    """Bind a worker to a core if all cores get equally many: threads pass the GIL more cheaply on one core."""
+def core_of(worker: int) -> int:
+    """Return the core of a worker by its number."""
     cores = sorted(os.sched_getaffinity(0))
-    if workers % len(cores) == 0:
-        for thread in Path("/proc/self/task").iterdir():
-            with contextlib.suppress(ProcessLookupError):
-                os.sched_setaffinity(int(thread.name), {cores[worker % len(cores)]})
+    return cores[worker % len(cores)]
+
+
+def stay_on(core: int) -> None:
+    """Bind this process to a core: there its threads pass the GIL, and its children start, more cheaply."""
+    for thread in Path("/proc/self/task").iterdir():
+        with contextlib.suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread.name), {core})

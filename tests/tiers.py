@@ -14,14 +14,14 @@ from tests import scheduling
 SUITES = ("bookworm", "trixie")
 #: The modules that share the machines of the fixture ``node``.
 SHARED = ("tests/machines/test_launcher.py", "tests/machines/test_units.py")
-#: Many short tests that never wait. They come last, so that all processes end at the same time.
 FAULTS = "tests/integration/faults/"
-#: The longest modules. They come first, for the same reason.
+UNITS = ("tests/unit/", "tests/house/", "tests/spec/")
+#: The modules that take longest.
 LONGEST = (
     "tests/e2e/test_patch_managers.py",
     "tests/e2e/test_console.py",
     "tests/machines/test_getting_started.py",
-    "tests/integration/control/test_openapi.py",
+    "tests/machines/test_package.py",
 )
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
 STORE = "tests/unit/control/store/"
@@ -59,19 +59,21 @@ class ByGroup(LoadScopeScheduling):
 
     def __init__(self, config: pytest.Config, log: Producer) -> None:
         super().__init__(config, log)
-        self._injecting: set[WorkerController] = set()
+        #: The worker of each core that runs the tests which never wait.
+        self._busy: dict[int, WorkerController] = {}
 
     def _split_scope(self, nodeid: str) -> str:
         return group_of(nodeid)
 
     def _assign_work_unit(self, node: WorkerController) -> None:
-        """Leave the fault injection to one process for each core; in five on two cores it takes a quarter more CPU."""
-        if next(iter(self.workqueue)).startswith(FAULTS):
-            self._injecting &= self.assigned_work.keys()  # without those that crashed
-            if node not in self._injecting and len(self._injecting) >= len(os.sched_getaffinity(0)):
+        """From the fault injection on, keep one worker for each core: more would only take turns."""
+        if self._busy or next(iter(self.workqueue)).startswith(FAULTS):
+            core = _core_of(node.gateway.id)
+            if self._busy.get(core) not in self.assigned_work:  # none yet, or it has crashed
+                self._busy[core] = node
+            if self._busy[core] is not node:
                 node.shutdown()
                 return
-            self._injecting.add(node)
         super()._assign_work_unit(node)
 
 
@@ -81,11 +83,23 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> ByGroup
     return ByGroup(config, log)
 
 
+def _core_of(worker: str) -> int:
+    return scheduling.core_of(int(worker.removeprefix("gw")))
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add ``--core``."""
+    parser.addoption("--core", type=int, metavar="N", help="run on the Nth core alone, counted from 0")
+
+
 def pytest_configure(config: pytest.Config) -> None:
-    """Tell the kernel how to schedule a worker."""
+    """Tell the kernel how to schedule this process; workers are bound to cores if each core gets equally many."""
     if (worker := getattr(config, "workerinput", None)) is not None:
         scheduling.lengthen_time_slice()
-        scheduling.stay_on_one_core(int(worker["workerid"].removeprefix("gw")), worker["workercount"])
+        if worker["workercount"] % len(os.sched_getaffinity(0)) == 0:
+            scheduling.stay_on(_core_of(worker["workerid"]))
+    elif config.option.core is not None:
+        scheduling.stay_on(scheduling.core_of(config.option.core))
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -96,5 +110,13 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put the longest modules first and the fault injection last."""
-    items.sort(key=lambda item: item.nodeid.startswith(FAULTS) - item.nodeid.startswith(LONGEST))
+    """Begin with the longest modules and end with short tests that never wait, so that no core is idle at the end."""
+    items.sort(key=_rank)
+
+
+def _rank(item: pytest.Item) -> int:
+    if item.nodeid.startswith(LONGEST):
+        return 0
+    if item.nodeid.startswith(FAULTS):
+        return 2
+    return 3 if item.nodeid.startswith(UNITS) and item.get_closest_marker("process") is None else 1

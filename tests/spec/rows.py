@@ -1,7 +1,7 @@
 """The specification's rows as committed here, and the record of which ones a test run has proved."""
 
+import fcntl
 import json
-import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -47,9 +47,11 @@ def read_record(file: Path = RECORD) -> dict[str, list[str]]:
 
 def merge_record(passed: dict[str, list[str]], seen: set[str], file: Path = RECORD) -> None:
     """Add the tests that passed, and drop those that ran and did not."""
-    kept = {test: rows for test, rows in read_record(file).items() if test not in seen}
     file.parent.mkdir(exist_ok=True)
-    # Replaced whole: another run may be reading.
-    new = file.with_suffix(f".{os.getpid()}")
-    new.write_text(json.dumps(kept | passed, indent=1, sort_keys=True) + "\n")
-    new.replace(file)
+    with file.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        kept = {test: rows for test, rows in read_record(file).items() if test not in seen}
+        # Replaced whole: another run may be reading.
+        new = file.with_suffix(".new")
+        new.write_text(json.dumps(kept | passed, indent=1, sort_keys=True) + "\n")
+        new.replace(file)

@@ -27,9 +27,9 @@ def cheap_passwords() -> Iterator[None]:
         yield
 
 
-@pytest.fixture(scope="session", autouse=True)
+@pytest.fixture(scope="module", autouse=True)
 def shared_statements() -> Iterator[None]:
-    """Compile each SQL statement once, not once for each test."""
+    """Compile each SQL statement once, not once for each test; other tiers in this process are not affected."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(engine, "create_engine", create_sharing_engine)
         yield
