@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Generic, TypeVar
+from urllib.parse import quote, urlencode
 
 from fastapi import Depends, Query, Request, Response
 from pydantic import BaseModel
@@ -47,8 +48,10 @@ class Page:
         return Listed(items=list(items), total=total, limit=self.limit, offset=self.offset)
 
     def _link(self, relation: str, offset: int) -> str:
-        url = self.request.url.include_query_params(limit=self.limit, offset=offset)
-        return f'<{url.path}?{url.query}>; rel="{relation}"'
+        # Not request.url: its path is decoded, and a name in it may have any character.
+        kept = [item for item in self.request.query_params.multi_items() if item[0] not in {"limit", "offset"}]
+        query = urlencode([*kept, ("limit", self.limit), ("offset", offset)])
+        return f'<{quote(self.request.scope["path"])}?{query}>; rel="{relation}"'
 
 
 Paging = Annotated[Page, Depends(Page)]
