@@ -306,8 +306,7 @@ def test_tokens(demo: Demo, page: Page) -> None:
     submit(page, "Create token", {"Name": MARKUP})
     secret = page.get_by_label("Secret").input_value()
     assert demo.stage.http.get("/api/auth/me", headers={"Authorization": f"Bearer {secret}"}).status_code == 200
-    with page.expect_navigation():
-        press(page, "Done", "link")
+    press(page, "Done", "link")
     assert secret not in page.content()
     check_page(page, "tokens")
     submit(page, "Revoke")
