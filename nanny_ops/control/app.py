@@ -74,6 +74,7 @@ def make_state(settings: Settings) -> State:
     catalogue = Catalogue(settings.playbook_dir, settings.playbook_timeout_seconds)
     approvals = Approvals(settings, catalogue, folders)
     models = _make_models(settings, database, lambda: state.clock())
+    legacy.register()
     state: State = State(
         settings=settings,
         database=database,
@@ -124,7 +125,8 @@ def create_app(settings: Settings) -> FastAPI:
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
         opening = asyncio.create_task(_open(state, runner))
         ticker = scheduler.make(
-            scheduler.Ticker(state.database, state.settings, state.counts), state.investigator.expire_overdue
+            scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed),
+            state.investigator.expire_overdue,
         )
 
         def start_workers(_task: object) -> None:

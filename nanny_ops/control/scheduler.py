@@ -15,7 +15,6 @@ from nanny_ops.control.services import (
     lease,
     operation,
     prune,
-    reboot,
     relocation,
     retention,
     rollup,
@@ -30,6 +29,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import inventory, usage
 from nanny_ops.control.store.breaker import open_count
 from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.control.store.usage import Progress
 from nanny_ops.errors import NannyError
@@ -56,6 +56,8 @@ class Ticker:
     database: Database
     settings: Settings
     counts: ProcessMetrics
+    #: Ends and returns orders whose result follows from other reports; runs before orders expire.
+    complete: Callable[[Tx, datetime], list[Operation]]
     clock: Callable[[], datetime] = now
 
 
@@ -86,7 +88,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
 
 
 async def _expire(ticker: Ticker) -> None:
-    for proved in await ticker.database.write(lambda tx: reboot.complete_confirmed(tx, ticker.clock())):
+    for proved in await ticker.database.write(lambda tx: ticker.complete(tx, ticker.clock())):
         operation.count_end(ticker.counts, proved)
     for lost in await ticker.database.write(lambda tx: relocation.sweep(tx, ticker.clock())):
         operation.count_end(ticker.counts, lost)

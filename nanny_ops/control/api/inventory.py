@@ -62,4 +62,5 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
     now = control.clock()
     service.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))
-    return await control.database.write(lambda tx: service.ingest(tx, agent, report, decoded, now))
+    observe = control.legacy.observe_uptimes
+    return await control.database.write(lambda tx: service.ingest(tx, agent, report, decoded, now, observe))

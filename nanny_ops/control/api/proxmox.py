@@ -65,7 +65,8 @@ async def report_node(request: Request, agent: AsAgent, control: Control) -> Acc
 async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a container."""
     report, body = LXC.parse_open(await read_of(request))
-    await _ingest(request, control, agent, str(report.vmid), partial(service.ingest_guest, report=report, body=body))
+    take = partial(service.ingest_guest, report=report, body=body, observe=control.legacy.observe_uptimes)
+    await _ingest(request, control, agent, str(report.vmid), take)
     return Accepted(message=f"Container {report.vmid} noted")
 
 

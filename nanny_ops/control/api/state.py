@@ -21,13 +21,14 @@ from nanny_ops.control.services.llm_cache import ModelCache
 from nanny_ops.control.services.metrics import Readings
 from nanny_ops.control.services.principal import TEAM_HEADER, HostAgent, Person, Principal
 from nanny_ops.control.services.process_metrics import ProcessMetrics
+from nanny_ops.control.services.proxmox import Uptimes
 from nanny_ops.control.services.rate_counter import RateCounter
 from nanny_ops.control.services.session import Sessions
 from nanny_ops.control.services.signing import Signer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store.audit_actor import CALLER
-from nanny_ops.control.store.database import Database
+from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.errors import Forbidden, NannyError, TokenMalformed, TokenMissing
 from nanny_ops.protocol.clock import now
@@ -53,6 +54,9 @@ class Translator(Protocol):
 
     def rename_fields(self, report: str, raw: bytes) -> bytes:
         """Return a report of Proxmox VE with the current field names."""
+
+    def observe_uptimes(self, tx: Tx, uptimes: Uptimes) -> None:
+        """Take the uptimes of a report as the results of reboots, which older agents do not send."""
 
     def greeting(self, client_id: str) -> bytes:
         """Return the first event of a stream."""

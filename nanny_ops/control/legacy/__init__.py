@@ -1,7 +1,7 @@
 """The dialect of older agents (NannyAgent 0.0.15): translated here, decided by the same services as for all agents.
 
 No lower layer imports this package: the app gives it to the API as its
-:class:`~nanny_ops.control.api.state.Translator`.
+:class:`~nanny_ops.control.api.state.Translator`, and calls :func:`register`.
 """
 
 from nanny_ops.control.legacy.action import answer_action as answer_action
@@ -13,3 +13,13 @@ from nanny_ops.control.legacy.event import rename_fields as rename_fields
 from nanny_ops.control.legacy.event import to_event as to_event
 from nanny_ops.control.legacy.investigation import read_turn as read_turn
 from nanny_ops.control.legacy.investigation import write_step as write_step
+from nanny_ops.control.legacy.reboot import complete_confirmed as complete_confirmed
+from nanny_ops.control.legacy.reboot import observe_uptimes as observe_uptimes
+from nanny_ops.control.services import capability
+from nanny_ops.protocol.dialect import NANNYAGENT
+from nanny_ops.protocol.feature import REBOOT, SCRIPT_OPTIONS
+
+
+def register() -> None:
+    """Declare to the services what these agents can do; they report no features."""
+    capability.register(NANNYAGENT, frozenset({SCRIPT_OPTIONS, REBOOT}))

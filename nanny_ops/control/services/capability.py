@@ -1,8 +1,7 @@
 """What an agent can do: the features that it reports, and what its dialect implies."""
 
 from nanny_ops.control.store.agent import Agent
-from nanny_ops.protocol.dialect import API_V1, NANNYAGENT, Dialect
-from nanny_ops.protocol.feature import REBOOT, SCRIPT_OPTIONS
+from nanny_ops.protocol.dialect import API_V1, Dialect
 
 #: Passes a script any number of arguments, not just one.
 ARGUMENT_LIST = "argument-list"
@@ -18,8 +17,12 @@ SCHEDULED_SCAN = "scheduled-scan"
 #: What every agent of a dialect can do without reporting it.
 IMPLIED: dict[Dialect, frozenset[str]] = {
     API_V1: frozenset({ARGUMENT_LIST, APPROVED_PLANS, VM_REBOOT, SELF_UPDATE, SCHEDULED_SCAN}),
-    NANNYAGENT: frozenset({SCRIPT_OPTIONS, REBOOT}),
 }
+
+
+def register(dialect: Dialect, implied: frozenset[str]) -> None:
+    """Declare what every agent of another dialect can do."""
+    IMPLIED[dialect] = implied
 
 
 def supports(agent: Agent, capability: str) -> bool:

@@ -15,7 +15,6 @@ from nanny_ops.control.services import (
     data_handover,
     inventory_merge,
     proxmox,
-    reboot,
     snapshot,
     storage,
     task,
@@ -50,7 +49,14 @@ def instant(text: str, now: datetime) -> int:
         raise ValidationFailed(f"at: {error.message}", field="at") from None
 
 
-def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, now: datetime) -> InventoryAnswer:
+def ingest(
+    tx: Tx,
+    agent: HostAgent,
+    report: InventoryReport,
+    decoded: Body,
+    now: datetime,
+    observe: proxmox.UptimeObserver | None = None,
+) -> InventoryAnswer:
     """Store a report; ``decoded`` is its decoded body. Raises ValidationFailed for an invalid time.
 
     A report that is older than the newest one of its agent only adds its usage to the history.
@@ -66,9 +72,10 @@ def ingest(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, now
     if place.cluster_pk is not None and report.node != UNNAMED:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
     context = _seen(tx, agent, report, decoded, at, seen, place, last)
-    guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]
-    nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
-    reboot.notice(tx, place.scope, guests, nodes, at, seen)
+    if observe is not None:
+        guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]
+        nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
+        observe(tx, proxmox.Uptimes(place.scope, guests, nodes, at, seen))
     body = usage.packed(report, context.is_authoritative_for)
     if body is not None and at >= micros(now - timedelta(days=RAW_DAYS)):
         usage.keep(tx, place.team_id, place.scope, agent.id, at, body)

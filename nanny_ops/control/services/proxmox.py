@@ -8,10 +8,12 @@ With ``too_soon``, the error of an exceeded limit, a report is refused if it wou
 """
 
 import uuid
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.services import change, data_handover, inventory_merge, reboot
+from nanny_ops.control.services import change, data_handover, inventory_merge
 from nanny_ops.control.services.agent import require_current_team
 from nanny_ops.control.services.change import Change, Place
 from nanny_ops.control.services.cluster import identify
@@ -24,11 +26,27 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import Scope
 from nanny_ops.errors import RateLimited
 from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
 Body = dict[str, Any]
 #: Keys of a cluster that are reported only sometimes, and kept in between.
 WIDE = ("jobs", "ha", "ceph")
+
+
+@dataclass(frozen=True)
+class Uptimes:
+    """The containers and nodes of a report, with their uptimes; times in microseconds."""
+
+    scope: str
+    containers: Sequence[GuestUsage | LxcReport]
+    nodes: Sequence[NodeUsage]
+    read_at: int
+    received_at: int
+
+
+#: Called in the transaction that stores the report.
+UptimeObserver = Callable[[Tx, Uptimes], None]
 
 
 def ingest_cluster(
@@ -139,6 +157,7 @@ def ingest_guest(
     body: Body,
     now: datetime,
     too_soon: RateLimited | None = None,
+    observe: UptimeObserver | None = None,
 ) -> None:
     """Store a report of a guest; it may show a migration, or bring back a guest that was marked as gone.
 
@@ -152,8 +171,8 @@ def ingest_guest(
     if too_soon is not None and unchanged:
         raise too_soon
     store.put(tx, fresh, known=known is not None)
-    if isinstance(report, LxcReport):
-        reboot.notice(tx, place.scope, [report], [], at, at)
+    if observe is not None and isinstance(report, LxcReport):
+        observe(tx, Uptimes(place.scope, [report], [], at, at))
     before = known.body if known is not None else {}
     scope = inventory.scope(tx, place.scope)
     change.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), at)

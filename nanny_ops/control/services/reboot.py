@@ -1,44 +1,28 @@
 """Reboots: completed only when it is proved that the target has restarted.
 
 An agent reports the marks of its target before and after: a boot id, or the start of a container's first process.
-
-Agents of the older dialect only acknowledge the order. That such an agent reports again proves nothing, since it may
-never have stopped. The proof is a report in which the target's uptime is shorter than the time since the
-acknowledgement. Without one in time the outcome is unknown; a report of the hour after that still corrects it.
 """
 
-from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.services import lease, order_target, policy
-from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services import order_target, policy
 from nanny_ops.control.services.capability import VM_REBOOT, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
 from nanny_ops.control.services.order_target import Target
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import lease as targets
-from nanny_ops.control.store import operation as rows
 from nanny_ops.control.store import reboot as store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import REBOOT
-from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
-from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.package_list import plain
-from nanny_ops.protocol.proxmox import LxcReport
 from nanny_ops.protocol.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
 
-#: Microseconds between an acknowledgement and the earliest start that counts: Proxmox VE reports uptimes in whole
-#: seconds and a little late, and no target restarts sooner.
-TOLERANCE = 3_000_000
-#: How long after its deadline a reboot may still be proved.
-LATE_BOOT_GRACE = timedelta(hours=1)
 UNSUPPORTED = "The agent on {} (version {}) does not support reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
 
@@ -121,56 +105,9 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
 KIND = RebootKind()
 
 
-def notice(
-    tx: Tx, scope: str, guests: Sequence[GuestUsage | LxcReport], nodes: Sequence[NodeUsage], at: int, now: int
-) -> None:
-    """Record which reboots of a scope the uptimes read at ``at`` prove; the next sweep completes them."""
-    unconfirmed = store.list_unconfirmed(tx, now - LATE_BOOT_GRACE // timedelta(microseconds=1), scope)
-    if not unconfirmed:
-        return
-    uptimes = {f"lxc:{guest.vmid}": guest.uptime for guest in guests if guest.status == "running"}
-    hosts = {node.node: node.uptime for node in nodes if node.status == "online"}
-    for operation in unconfirmed:
-        uptime = uptimes.get(operation.target) if operation.vmid is not None else _of_host(tx, operation, hosts)
-        if uptime and confirms_reboot(operation, at - uptime * 1_000_000):
-            rows.change(tx, operation.id, result={"began_at": at - uptime * 1_000_000})
-
-
-def confirms_reboot(operation: Operation, began: int) -> bool:
-    """Check whether a start at this time is the ordered reboot: after the acknowledgement and before the deadline."""
-    acknowledged = operation.started_at
-    if acknowledged is None:
-        return False
-    latest: int = acknowledged + operation.request["timeout_seconds"] * 1_000_000
-    return acknowledged + TOLERANCE <= began <= latest
-
-
-def complete_confirmed(tx: Tx, now: datetime) -> list[Operation]:
-    """Complete the reboots that are proved, and return them."""
-    found = store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
-    return [
-        _complete(tx, order, order.result["began_at"], now)
-        for order in found
-        if order.result and "began_at" in order.result
-    ]
-
-
 def _require_no_other(tx: Tx, agent: Agent, target: Target) -> None:
     scope = targets.scope_of(tx, agent.id, target.vmid)
     targets.lock_target(tx, scope, target.name)
     other = store.open_on(tx, scope, target.name)
     if other is not None:
         raise Conflict(f"The reboot {other.id} of {target.name} is {other.status}.", id=other.id, status=other.status)
-
-
-def _complete(tx: Tx, operation: Operation, began: int, now: datetime) -> Operation:
-    reason = f"It runs since {stamp_micros(began)}, after the agent acknowledged the order."
-    done = operations.move(tx, operation, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
-    lease.release(tx, done, now)
-    return done
-
-
-def _of_host(tx: Tx, operation: Operation, hosts: dict[str, int]) -> int | None:
-    """Return the uptime of an agent's own node; a node is named by the first part of its host name."""
-    agent = agents.find(tx, operation.agent_id) if hosts else None
-    return hosts.get(agent.hostname.partition(".")[0]) if agent is not None else None

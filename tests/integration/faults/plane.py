@@ -17,7 +17,7 @@ from fastapi import FastAPI
 from starlette.middleware import Middleware
 from starlette.types import ASGIApp, Message, Scope
 
-from nanny_ops.control import scheduler
+from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.api.middleware import Gate
 from nanny_ops.control.api.state import State
 from nanny_ops.control.api.streams import Streams
@@ -169,7 +169,9 @@ class Plane:
             break_off()
 
     async def _sweep(self) -> None:
-        ticker = scheduler.Ticker(self._state.database, self._state.settings, self._state.counts, self.clock)
+        ticker = scheduler.Ticker(
+            self._state.database, self._state.settings, self._state.counts, legacy.complete_confirmed, self.clock
+        )
         expire, *_ = (one.func for one in scheduler.make(ticker).get_jobs())
         while True:
             await asyncio.sleep(SWEEP)

@@ -8,9 +8,16 @@ from pathlib import Path
 import pytest
 from sqlalchemy import create_engine, text
 
+from nanny_ops.control import legacy
 from nanny_ops.control.store.database import Database, sqlite_url
 from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, create
 from tests.unit.control.sqlite_store import FILE, NOW, migrate, with_store
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _older_dialect() -> None:
+    """Register the older dialect, as the app does."""
+    legacy.register()
 
 
 @pytest.fixture

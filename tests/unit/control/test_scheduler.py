@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from prometheus_client import generate_latest
 
-from nanny_ops.control import scheduler
+from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.app import make_state, prepare
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import rollup, series, usage
@@ -33,7 +33,7 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
     )  # fmt: skip
     await state.database.write(lambda tx: agents.add(tx, row))
     await state.database.write(lambda tx: operations.create(tx, order))
-    ticker = scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts))
+    ticker = scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed))
     expire = ticker.get_jobs()[0].func
     await expire()
     found = await state.database.read(lambda tx: store.find(tx, "patch-1"))
@@ -45,7 +45,9 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
 async def test_a_tick_without_database_is_a_warning_not_a_crash(tmp_path: Path) -> None:
     state = make_state(Settings(data_dir=with_store(tmp_path)))
     state.database.start()  # never migrated: the table is not there
-    for job in scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts)).get_jobs():
+    for job in scheduler.make(
+        scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
+    ).get_jobs():
         await job.func()
     state.database.close()
 
@@ -61,7 +63,9 @@ async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) 
     await state.database.write(lambda tx: agents.add(tx, row))
     await state.database.write(lambda tx: proxmox.put(tx, node, known=False))
     await state.database.write(lambda tx: usage.keep(tx, teams.DEFAULT, "agent-1", "agent-1", at, body))
-    for job in scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts)).get_jobs():
+    for job in scheduler.make(
+        scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
+    ).get_jobs():
         await job.func()
     day = at // rollup.DAY
     rolled = await state.database.read(lambda tx: usage_store.days(tx, "agent-1", {teams.DEFAULT}, day))
@@ -88,7 +92,9 @@ async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: 
     printed.write_text("printed")
     await state.database.write(lambda tx: (agents.add(tx, row), store.add(tx, old)))
     await state.database.write(lambda tx: breaker.put(tx, failing, known=False))
-    for job in scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts)).get_jobs()[:2]:
+    for job in scheduler.make(
+        scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
+    ).get_jobs()[:2]:
         await job.func()
     assert await state.database.read(lambda tx: store.find(tx, "patch-1")) is None
     assert not printed.parent.parent.exists()

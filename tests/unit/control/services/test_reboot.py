@@ -17,6 +17,7 @@ from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import order as orders
 from nanny_ops.control.services import reboot as service
 from nanny_ops.control.services.principal import HostAgent, Person
+from nanny_ops.control.services.proxmox import Uptimes
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as store
@@ -64,9 +65,9 @@ class Plane:
     def tick(self, seconds: int, guests: list[GuestUsage] | None = None, nodes: list[NodeUsage] | None = None) -> None:
         """Let time pass, then take a report, then do what the ticker does."""
         self.now += timedelta(seconds=seconds)
-        at = micros(self.now)
-        self.database.write_now(lambda tx: service.notice(tx, AGENT.id, guests or [], nodes or [], at, at))
-        self.database.write_now(lambda tx: service.complete_confirmed(tx, self.now))
+        uptimes = Uptimes(AGENT.id, guests or [], nodes or [], micros(self.now), micros(self.now))
+        self.database.write_now(lambda tx: legacy_reboot.observe_uptimes(tx, uptimes))
+        self.database.write_now(lambda tx: legacy_reboot.complete_confirmed(tx, self.now))
         self.database.write_now(lambda tx: lease.sweep(tx, self.now))
 
     def state(self, operation: Operation) -> tuple[str, str | None]:
@@ -113,8 +114,8 @@ def test_whatever_ran_at_the_acknowledgement_proves_nothing(
     running = Operation("r", "t", AGENT.id, "reboot", "running", "host", asked, "u", 0, 0, 0, started_at=acknowledged)
     read = acknowledged + since
     uptime = before + since  # it runs since before the agent acknowledged
-    assert not service.confirms_reboot(running, read - uptime)
-    assert not service.confirms_reboot(replace(running, started_at=None), read)
+    assert not legacy_reboot.confirms_reboot(running, read - uptime)
+    assert not legacy_reboot.confirms_reboot(replace(running, started_at=None), read)
 
 
 def test_the_same_order_with_the_same_key_reboots_once(plane: Plane) -> None:
