@@ -15,13 +15,24 @@ SUITES = ("bookworm", "trixie")
 #: The modules that share the machines of the fixture ``node``.
 SHARED = ("tests/machines/test_launcher.py", "tests/machines/test_units.py")
 FAULTS = "tests/integration/faults/"
-UNITS = ("tests/unit/", "tests/house/", "tests/spec/")
 #: The modules that take longest.
 LONGEST = (
     "tests/e2e/test_patch_managers.py",
     "tests/e2e/test_console.py",
     "tests/machines/test_getting_started.py",
     "tests/machines/test_package.py",
+)
+#: Modules that mostly wait; side by side they would leave the cores idle, so they run while the unit tests do.
+WAITING = (
+    "tests/e2e/test_faults.py",
+    "tests/e2e/test_fleet_facts.py",
+    "tests/e2e/test_outcomes.py",
+    "tests/e2e/test_patch_trouble.py",
+    "tests/e2e/test_snapshot_prune.py",
+    "tests/integration/test_apt_trouble.py",
+    "tests/integration/test_procedure.py",
+    "tests/integration/test_protection_faults.py",
+    "tests/integration/test_proxmox_orders.py",
 )
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
 STORE = "tests/unit/control/store/"
@@ -117,6 +128,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def _rank(item: pytest.Item) -> int:
     if item.nodeid.startswith(LONGEST):
         return 0
-    if item.nodeid.startswith(FAULTS):
-        return 2
-    return 3 if item.nodeid.startswith(UNITS) and item.get_closest_marker("process") is None else 1
+    if item.nodeid.startswith(WAITING):
+        return 1
+    return 3 if item.nodeid.startswith(FAULTS) else 2

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import httpx
 import pytest
 
-from tests.integration.control.conftest import Agent, Server, make_server, sign_in
+from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, make_server, sign_in
 
 START = {"action": "device-auth-start"}
 
@@ -196,11 +196,13 @@ def test_codes_are_not_handed_out_without_end(tmp_path_factory: pytest.TempPathF
     limited = make_server(tmp_path_factory.mktemp("limited") / "data", NANNY_RATE_LIMITS="on")
     limited.start()
     try:
-        answers = [httpx.post(f"{limited.url}/api/auth", json=START) for _ in range(31)]
+        answers = [httpx.post(f"{limited.url}/api/auth", json=START, verify=NO_AUTHORITIES) for _ in range(31)]
         assert [answer.status_code for answer in answers] == [200] * 30 + [429]
         assert int(answers[-1].headers["retry-after"]) >= 1
         bad = {"email": "operator@example.com", "password": "wrong"}
-        logins = [httpx.post(f"{limited.url}/api/auth/login", json=bad).status_code for _ in range(6)]
+        logins = [
+            httpx.post(f"{limited.url}/api/auth/login", json=bad, verify=NO_AUTHORITIES).status_code for _ in range(6)
+        ]
         assert logins == [401] * 5 + [429]
     finally:
         limited.stop()

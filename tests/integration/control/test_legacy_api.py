@@ -10,7 +10,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.integration.control.conftest import Agent, Server, client_of, make_server, sign_in
+from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, make_server, sign_in
 from tests.integration.control.guide import METRICS as FLAT
 from tests.integration.control.listener import Listener
 from tests.integration.control.old_agent import CLAIM, METRICS, OldAgent, OldStream, claim, enrol_old
@@ -63,7 +63,7 @@ def test_the_shortest_exchange(server: Server, operator: httpx.Client, anonymous
     assert set(granted.json()) == {"access_token", "refresh_token", "expires_in", "agent_id"}
     assert granted.json()["expires_in"] == 3600
     headers = {"Authorization": f"Bearer {granted.json()['access_token']}", "User-Agent": "Go-http-client/1.1"}
-    with httpx.Client(base_url=server.url, headers=headers, timeout=20) as client:
+    with httpx.Client(base_url=server.url, headers=headers, timeout=20, verify=NO_AUTHORITIES) as client:
         the_rest_of_the_exchange(OldAgent(client, granted.json()), operator)
 
 

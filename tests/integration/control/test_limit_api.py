@@ -10,7 +10,16 @@ import httpx
 import pytest
 
 from nanny_ops.protocol.clock import stamp
-from tests.integration.control.conftest import PASSWORD, Agent, Server, email, enrol_by, make_server, sign_in
+from tests.integration.control.conftest import (
+    NO_AUTHORITIES,
+    PASSWORD,
+    Agent,
+    Server,
+    email,
+    enrol_by,
+    make_server,
+    sign_in,
+)
 from tests.integration.control.guide import CLUSTER, LXC, METRICS, NODE, QEMU
 from tests.integration.control.listener import Listener
 
@@ -156,7 +165,7 @@ def test_limits_come_after_the_token_and_the_body(agent: Agent, person: httpx.Cl
 @pytest.mark.rows("G0-RL-05")
 def test_signing_in_tells_how_often(limited: Server) -> None:
     bad = {"email": "nobody@example.com", "password": "wrong"}
-    answers = [httpx.post(f"{limited.url}/api/auth/login", json=bad) for _ in range(6)]
+    answers = [httpx.post(f"{limited.url}/api/auth/login", json=bad, verify=NO_AUTHORITIES) for _ in range(6)]
     codes = [answer.status_code for answer in answers]
     assert codes == sorted(codes)
     assert {401, 429} >= set(codes)
@@ -194,6 +203,6 @@ def test_the_switch_turns_all_of_them_off(server: Server, operator: httpx.Client
     with agent.client:
         answers = [send(agent, ago(0)) for _ in range(6)] + [report(agent, "lxc") for _ in range(3)]
     said = {"email": email("viewer"), "password": PASSWORD}
-    answers += [httpx.post(f"{server.url}/api/auth/login", json=said) for _ in range(6)]
+    answers += [httpx.post(f"{server.url}/api/auth/login", json=said, verify=NO_AUTHORITIES) for _ in range(6)]
     assert {answer.status_code for answer in answers} == {200}
     assert not any(name in answer.headers for answer in answers for name in NAMES)

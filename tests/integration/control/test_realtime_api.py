@@ -11,7 +11,7 @@ from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros, now
 from nanny_ops.protocol.realtime import HEARTBEAT
-from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
+from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Listener, deliver, eventually, listening, order
 
 Enrol = Callable[..., Agent]
@@ -308,7 +308,9 @@ def test_an_agent_that_comes_back_by_itself_is_no_duplicate(
     for _ in range(4):
         with listening(server, agent):
             pass
-        assert eventually(lambda: "nanny_streams_open 0.0" in httpx.get(f"{server.url}/metrics").text)
+        assert eventually(
+            lambda: "nanny_streams_open 0.0" in httpx.get(f"{server.url}/metrics", verify=NO_AUTHORITIES).text
+        )
     assert operator.get(f"/api/agent/{agent.id}").json()["duplicate_identity"] is False
 
 

@@ -16,7 +16,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli import token as cli
 from nanny_ops.errors import NotFound
-from tests.integration.control.conftest import Agent, Server, client_of, sign_in
+from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
 
 Enrol = Callable[..., Agent]
 
@@ -37,7 +37,13 @@ def own(client: httpx.Client, **asked: Any) -> dict[str, Any]:
 
 def register(server: Server, secret: str, **said: Any) -> httpx.Response:
     body = {"action": "register-with-token", "hostname": "pve9", **said}
-    return httpx.post(f"{server.url}/api/auth", json=body, headers={"Authorization": f"Bearer {secret}"}, timeout=20)
+    return httpx.post(
+        f"{server.url}/api/auth",
+        json=body,
+        headers={"Authorization": f"Bearer {secret}"},
+        timeout=20,
+        verify=NO_AUTHORITIES,
+    )
 
 
 def test_a_machine_enrols_with_a_token_and_works(server: Server, operator: httpx.Client) -> None:
