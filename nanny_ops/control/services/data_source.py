@@ -1,8 +1,9 @@
 """The source of each object: which agent reported it, when, and whether one still does."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 from nanny_ops.control.services import series, usage
@@ -43,6 +44,11 @@ class Sources:
     mute: Collection[str]
     now: datetime
 
+    @cached_property
+    def heard(self) -> set[str]:
+        """Return the agents that are not silent."""
+        return {key for key, agent in self.agents.items() if not is_silent(agent, self.now)}
+
 
 def sources_of(
     tx: Tx, resources: Sequence[Thing], now: datetime, *, with_facts: bool = True, guests: Sequence[ExportedGuest] = ()
@@ -77,12 +83,10 @@ def _mute(tx: Tx, resources: Sequence[Thing], now: datetime) -> set[str]:
 def reading_of(resource: store.Node | store.Guest, key: str, sources: Sources) -> dict[str, float | None] | None:
     """Return the last usage reading of an object, None if its agent now reports another cluster."""
     found = values_of(resource, key, sources)
-    return None if found is None else {name: series.known(value) for name, value in found}
+    return None if found is None else {name: series.known(value) for name, value in zip(*found, strict=True)}
 
 
-def values_of(
-    resource: store.Node | store.Guest | ExportedGuest, key: str, sources: Sources
-) -> Iterator[tuple[str, float]] | None:
+def values_of(resource: store.Node | store.Guest | ExportedGuest, key: str, sources: Sources) -> series.Row | None:
     """Do the same without building a dictionary; unknown is NaN."""
     readings = sources.usage.get(resource.reported_by)
     if readings is None or sources.reporters[resource.reported_by].scope != resource.scope:
@@ -112,7 +116,7 @@ def all_names(resource: Thing) -> set[str]:
 def is_unreported(resource: Thing, sources: Sources) -> bool:
     """Check whether no agent reports an object any more; a failed task never changes."""
     if isinstance(resource, tasks_.Task):
-        return is_silent(sources.agents.get(resource.reported_by), sources.now)
+        return resource.reported_by not in sources.heard
     return resource.id in sources.mute
 
 
@@ -124,10 +128,10 @@ def reported_at(resource: Thing | ExportedGuest, sources: Sources) -> int:
     """
     if isinstance(resource, tasks_.Task):
         return resource.created_at
-    last, agent_id = sources.reporters.get(resource.reported_by), sources.agents.get(resource.reported_by)
+    last = sources.reporters.get(resource.reported_by)
     if last is None or isinstance(resource, ALWAYS_REPORTED) or last.scope != resource.scope:
         return resource.updated_at
-    if resource.id in sources.mute and not is_silent(agent_id, sources.now):
+    if resource.id in sources.mute and resource.reported_by in sources.heard:
         return resource.updated_at
     return max(resource.updated_at, last.heard_at)
 

@@ -6,12 +6,15 @@ Objects in an unknown state are not up and have no readings; ``nanny_pve_unknown
 directly, since the registry of prometheus_client takes ten times as long for 1,000 guests.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
+import msgspec
+
+from nanny_ops.control.services import series
 from nanny_ops.control.services.fleet import Fleet, GuestReading, split_tags
 
 HELP: dict[str, str] = {
@@ -72,6 +75,10 @@ class Page:
     """Sample lines by metric name, each starting at its first label."""
 
     lines: dict[str, list[str]] = field(default_factory=lambda: {name: [] for name in HELP})
+    #: Readings that are not formatted yet, by their names: the start of each object's lines, and its values.
+    _readings: defaultdict[tuple[str, ...], list[tuple[str | float, ...]]] = field(
+        default_factory=lambda: defaultdict(list)
+    )
 
     def add(self, metric: str, value: int, labels: str, /, **more: str) -> None:
         """Add one sample; ``labels`` are the object's common labels, formatted by :func:`written`."""
@@ -79,9 +86,23 @@ class Page:
             labels = f"{labels},{written(**more)}"
         self.lines[metric].append(f"{labels}}} {value}")
 
+    def add_readings(self, row: series.Row, labels: str) -> None:
+        """Add a sample for each known value that has a metric."""
+        self._readings[row[0]].append((f"{labels}}} ", *row[1]))
+
     def text(self) -> bytes:
         """Return the page in the text format 0.0.4."""
+        self._format_readings()
         return b"".join(block.encode() for block in self._blocks())
+
+    def _format_readings(self) -> None:
+        while self._readings:
+            keys, rows = self._readings.popitem()
+            starts, *columns = zip(*rows, strict=True)
+            for key, column in zip(keys, columns, strict=True):
+                lines = [start + text for start, text in zip(starts, _numbers(column), strict=True) if text != "null"]
+                for name in READINGS.get(key, ()):
+                    self.lines[name] += lines
 
     def _blocks(self) -> Iterator[str]:
         for name, lines in self.lines.items():
@@ -90,6 +111,11 @@ class Page:
                 yield f"# HELP {name} {HELP[name]}\n# TYPE {name} {kind}\n{name}{{"
                 yield f"\n{name}{{".join(lines)
                 yield "\n"
+
+
+def _numbers(values: Sequence[float]) -> list[str]:
+    """Format numbers in one call, whole ones without a fraction; NaN becomes ``null``."""
+    return f"{msgspec.json.encode(values)[1:-1].decode()},".replace(".0,", ",").split(",")[:-1]
 
 
 def written(**labels: str) -> str:
@@ -181,8 +207,8 @@ def _node(page: Page, row: Row, home: str, body: Row) -> None:
         version, _, repoid = (rest or row["pve_version"]).partition("/")
         release = ".".join(version.split(".")[:2])
         page.add("pve_version_info", 1, labels, release=release, repoid=repoid, version=version)
-    if row["status"] == "online":
-        _readings(page, (row["usage"] or {}).items(), labels)
+    if row["status"] == "online" and row["usage"]:
+        page.add_readings((tuple(row["usage"]), tuple(row["usage"].values())), labels)
 
 
 def _guest(page: Page, reading: GuestReading, home: str, body: Row) -> None:
@@ -193,7 +219,7 @@ def _guest(page: Page, reading: GuestReading, home: str, body: Row) -> None:
     _state(page, status, age, labels, up=status == "running")
     placed = f"{labels},{node_label}"
     info = f'name="{_escape(guest.name)}",type="{kind}",template="{1 if guest.template else 0}",{tags_label}'
-    page.add("pve_guest_info", 1, f"{placed},{info}")
+    page.lines["pve_guest_info"].append(f"{placed},{info}}} 1")
     if guest.lock:
         page.add("pve_lock_state", 1, labels, state=guest.lock)
     if body.get("ha_state"):
@@ -204,8 +230,8 @@ def _guest(page: Page, reading: GuestReading, home: str, body: Row) -> None:
         page.add("pve_not_backed_up_info", 1, labels)
     for job in body.get("replication") or []:
         _replication(page, job, home, key, node)
-    if status != "unknown":
-        _readings(page, usage, labels)
+    if status != "unknown" and usage is not None:
+        page.add_readings(usage, labels)
 
 
 def _replication(page: Page, job: Row, home: str, guest: str, node: str) -> None:
@@ -238,11 +264,3 @@ def _state(page: Page, status: str, age: int, labels: str, *, up: bool) -> None:
     page.lines["nanny_pve_age_seconds"].append(f"{labels}}} {age}")
     if status == "unknown":
         page.add("nanny_pve_unknown", 1, labels)
-
-
-def _readings(page: Page, usage: Iterable[tuple[str, float]], labels: str) -> None:
-    for key, value in usage:
-        if value == value and key in READINGS:  # not NaN
-            line = f"{labels}}} {value if value % 1 else int(value)}"
-            for name in READINGS[key]:
-                page.lines[name].append(line)

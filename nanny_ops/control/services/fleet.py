@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Literal, NamedTuple
 
-from nanny_ops.control.services import guest_system, upkeep, usage
+from nanny_ops.control.services import guest_system, series, upkeep, usage
 from nanny_ops.control.services.data_source import (
     Sources,
     Thing,
@@ -65,7 +65,7 @@ class GuestReading(NamedTuple):
     cluster_name: str | None
     status: str
     freshness_seconds: int
-    usage: Iterable[tuple[str, float]]
+    usage: series.Row | None
 
 
 @dataclass(frozen=True)
@@ -265,7 +265,7 @@ def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[Gu
             sources.clusters.get(item.cluster_pk or ""),
             _guest_status(item, sources),
             max(0, (instant - reported_at(item, sources)) // 1_000_000),
-            values_of(item, usage.guest_key(item.kind, item.vmid), sources) or (),
+            values_of(item, usage.guest_key(item.kind, item.vmid), sources),
         )
 
 

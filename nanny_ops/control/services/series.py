@@ -8,14 +8,17 @@ import math
 import sys
 import zlib
 from array import array
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import repeat
 from typing import Literal
 
 NAN = math.nan
 #: Bytes of a header's length.
 _HEAD = 4
+#: The names of some columns, and a value of each; unknown is NaN.
+Row = tuple[tuple[str, ...], tuple[float, ...]]
 
 
 @dataclass(frozen=True)
@@ -30,14 +33,13 @@ class Series:
         return {name: known(column[place]) for name, column in self.columns.items()}
 
     @cached_property
-    def _rows(self) -> dict[str, tuple[float, ...]]:
+    def _rows(self) -> dict[str, Row]:
         rows = zip(*self.columns.values(), strict=True) if self.columns else [()] * len(self.keys)
-        return dict(zip(self.keys, rows, strict=True))
+        return dict(zip(self.keys, zip(repeat(tuple(self.columns)), rows), strict=True))
 
-    def row(self, key: str) -> Iterator[tuple[str, float]] | None:
-        """Return the names and values of a row, once; unknown is NaN. None if there is no such row."""
-        values = self._rows.get(key)
-        return None if values is None else zip(self.columns, values, strict=True)
+    def row(self, key: str) -> Row | None:
+        """Return the names and values of a row; None if there is no such row."""
+        return self._rows.get(key)
 
 
 def known(value: float) -> float | None:

@@ -19,7 +19,7 @@ def cluster(key: str, name: str, status: str = "quorate") -> dict[str, Any]:
 def guest(home: str, status: str = "running", body: Any = None, **fields: Any) -> GuestReading:
     report = json.dumps({"description": "Serves the shop.", **(body or {})})
     row = ExportedGuest("g", home, home, 100, "lxc", "web", "pve1", status, "b;a", "agent-1", 0, None, "", 0, report)
-    return GuestReading(row._replace(**fields), "lab", status, 3, [("cpu", 0.5), ("netin", 7), ("mem", NAN)])
+    return GuestReading(row._replace(**fields), "lab", status, 3, (("cpu", "netin", "mem"), (0.5, 7.0, NAN)))
 
 
 def samples(fleet: Fleet) -> dict[tuple[str, ...], float]:
@@ -53,6 +53,15 @@ def test_only_known_readings_are_exported() -> None:
     found = {key[0]: value for key, value in samples(Fleet([], [], [guest("c1")], [], {})).items()}
     assert (found["pve_cpu_usage_ratio"], found["pve_network_receive_bytes_total"]) == (0.5, 7)
     assert "pve_memory_usage_bytes" not in found
+
+
+def test_each_guest_keeps_its_own_values() -> None:
+    values = [0.0, 10.0, 100.05, 1e-7, 2.0**53, 1e20, NAN]
+    guests = [guest("c1", vmid=vmid)._replace(usage=(("mem",), (value,))) for vmid, value in enumerate(values)]
+    guests.append(guest("c1", vmid=7)._replace(usage=(("swap", "mem"), (1.0, 2.0))))
+    found = samples(Fleet([], [], guests, [], {}))
+    memory = {key[2]: value for key, value in found.items() if key[0] == "pve_memory_usage_bytes"}
+    assert memory == {f"id=lxc/{vmid}": value for vmid, value in [*enumerate(values[:-1]), (7, 2)]}
 
 
 def test_names_may_hold_anything() -> None:

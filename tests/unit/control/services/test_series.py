@@ -47,5 +47,5 @@ def test_a_reading_of_a_thousand_guests_is_small() -> None:
 
 def test_a_row_is_found_by_its_key() -> None:
     found = series.of_rows([("a", {"cpu": 1.0}), ("b", {"cpu": 2.0})], ("cpu",))
-    assert (list(found.row("b")), found.row("c")) == ([("cpu", 2.0)], None)
-    assert list(series.unpack(series.pack(series.of_rows([("a", {})], ("cpu",)))).row("a")) == []
+    assert (found.row("b"), found.row("c")) == ((("cpu",), (2.0,)), None)
+    assert series.unpack(series.pack(series.of_rows([("a", {})], ("cpu",)))).row("a") == ((), ())
