@@ -1,16 +1,16 @@
 """Server-sent events of runs. A reader is a position in the event log, so replay and live events take the same path."""
 
-import asyncio
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any
 
-from fastapi import Depends, Header, Query, Request, Response
-from starlette.types import Receive, Scope, Send
+from fastapi import Depends, Header, Query, Request
+from starlette.types import Send
 
+from nanny_ops.control.api.log_response import LogResponse
 from nanny_ops.control.api.state import State, peer_of, reader, state_of
-from nanny_ops.control.api.streams import PING, Stream, body_of, disconnect
+from nanny_ops.control.api.streams import PING, Stream
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import operation as operations
@@ -30,8 +30,8 @@ STREAM: dict[int | str, dict[str, Any]] = {
         "content": {"text/event-stream": {"schema": {"type": "string"}, "itemSchema": _EVENT}},
     }
 }
-#: Events read at once, open streams of one person, and seconds in which a reader must accept what it is sent.
-PAGE, PER_PERSON, SEND_TIMEOUT = 100, 100, 60.0
+#: Events read at once, and open streams of one person.
+PAGE, PER_PERSON = 100, 100
 
 
 async def _position(
@@ -75,38 +75,22 @@ class Feed:
     order_id: str = ""
 
 
-class RunStream(Response):
+class RunStream(LogResponse):
     """Sends the events after a position as fast as the reader consumes them, for as long as its token is valid."""
-
-    media_type = "text/event-stream"
 
     def __init__(self, request: Request, person: Person, feed: Feed, position: int) -> None:
         """Continue after ``position``."""
-        super().__init__(b"", headers=HEADERS)
-        del self.headers["content-length"]
         self._request, self._control = request, state_of(request)
-        self._owner, self._feed, self._position = person.id, feed, position
+        key = feed.order_id or person.id
+        super().__init__(self._control.streams, HEADERS, peer=peer_of(request), owner=person.id, key=key)
+        self._feed, self._position = feed, position
 
-    async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until either side ends the stream; the run does not depend on it."""
-        streams = self._control.streams
-        stream = streams.open(peer_of(self._request), self._owner, None)
-        streams.follow(stream, self._owner, self._feed.order_id or self._owner)
-        gone = asyncio.ensure_future(disconnect(receive))
-        gone.add_done_callback(lambda _task: stream.close())
+    async def _send_all(self, stream: Stream, send: Send) -> None:
+        await self._put(send, self._feed.opening)
         try:
-            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-            await _put(send, self._feed.opening)
-            try:
-                await self._follow(stream, send)
-            except NannyError as error:
-                await _put(send, self._feed.encode_error(error))
-            await send({"type": "http.response.body", "body": b"", "more_body": False})
-        except TimeoutError:  # the reader is stalled; it may reconnect with its last id
-            return
-        finally:
-            gone.cancel()
-            streams.forget(stream)
+            await self._follow(stream, send)
+        except NannyError as error:
+            await self._put(send, self._feed.encode_error(error))
 
     async def _follow(self, stream: Stream, send: Send) -> None:
         while True:
@@ -118,7 +102,7 @@ class RunStream(Response):
             data = b"".join(self._feed.encode(event) for event in found if event.teams.issubset(person.teams))
             heartbeat = PING if stream.waiting else b""
             stream.waiting.clear()
-            await _put(send, data or heartbeat)
+            await self._put(send, data or heartbeat)
             if len(found) < PAGE:
                 if has_ended:
                     return
@@ -135,9 +119,3 @@ class RunStream(Response):
         found = store.events_after(tx, self._position, PAGE, self._owner, chat_id=feed.chat_id, order_id=feed.order_id)
         last = found[-1].seq if found else 0
         return found, last if len(found) == PAGE else max(last, end), has_ended
-
-
-async def _put(send: Send, data: bytes) -> None:
-    if data:
-        async with asyncio.timeout(SEND_TIMEOUT):
-            await send(body_of(data))

@@ -14,24 +14,16 @@ from typing import Annotated, Any
 
 from fastapi import Depends, Header, Request, Response
 from msgspec import to_builtins
-from starlette.types import Receive, Scope, Send
+from starlette.types import Send
 
 from nanny_ops.control.api.event import PER_PERSON
 from nanny_ops.control.api.limit import add_quota_headers
+from nanny_ops.control.api.log_response import LogResponse
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.realtime import STREAM, position_of
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
-from nanny_ops.control.api.streams import (
-    HEADERS,
-    PING,
-    SHARED_LIFETIME,
-    Stream,
-    StreamResponse,
-    body_of,
-    disconnect,
-    greeting,
-)
+from nanny_ops.control.api.streams import HEADERS, PING, SHARED_LIFETIME, Stream, StreamResponse, greeting
 from nanny_ops.control.services import audit
 from nanny_ops.control.services import result as results
 from nanny_ops.control.services import watch as service
@@ -46,8 +38,6 @@ router = Router(tags=["watch"])
 #: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
 #: two reads, for a batch and for a single order.
 POLL_INTERVAL, MIN_BATCH_INTERVAL, MIN_INTERVAL = 2.0, 1.0, 0.25
-#: Seconds in which a reader must accept what is sent.
-SEND_TIMEOUT = 60.0
 #: Positions of earlier releases are long texts; they mean the beginning.
 LastId = Annotated[str | None, Header(max_length=8 * 1024)]
 ANSWERS: dict[int | str, dict[str, Any]] = {
@@ -159,43 +149,22 @@ async def follow(follower: Follower, noun: Noun, key: str) -> Response:
     return WatchResponse(follower, noun, key, position)
 
 
-class WatchResponse(Response):
+class WatchResponse(LogResponse):
     """Sends one reader the events after its position, at the reader's pace, until the subject has ended."""
-
-    media_type = "text/event-stream"
 
     def __init__(
         self, follower: Follower, noun: Noun, key: str, position: int, tick: Callable[[], float] = time.monotonic
     ) -> None:
         """Resume after ``position``."""
-        super().__init__(b"", headers=HEADERS)
-        del self.headers["content-length"]
-        control = self._control = follower.control
-        self._follower, self._noun, self._key = follower, noun, key
+        control = follower.control
+        super().__init__(control.streams, HEADERS, peer=follower.peer, owner=follower.person.id, key=key)
+        self._follower, self._noun = follower, noun
         self._reader = Reader(control.database, outputs_of(control), control.clock, noun, key, position)
         self._tick, self._sent = tick, tick()
 
-    async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until everything has ended, or the reader has disconnected or lost its rights."""
-        streams = self._control.streams
-        stream = streams.open(self._follower.peer, self._follower.person.id, None)
-        streams.follow(stream, self._follower.person.id, self._key)
-        gone = asyncio.ensure_future(disconnect(receive))
-        gone.add_done_callback(lambda _task: stream.close())
-        try:
-            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-            # Released clients of playbook runs expect a greeting.
-            opening = greeting(stream.client_id) if self._noun == "playbook" else b"retry: %d\n\n" % RETRY_MS
-            await self._put(send, opening)
-            await self._send_all(stream, send)
-            await send({"type": "http.response.body", "body": b"", "more_body": False})
-        except TimeoutError:  # the reader is stalled: close the connection; it may reconnect with its last id
-            return
-        finally:
-            gone.cancel()
-            streams.forget(stream)
-
     async def _send_all(self, stream: Stream, send: Send) -> None:
+        # Released clients of playbook runs expect a greeting.
+        await self._put(send, greeting(stream.client_id) if self._noun == "playbook" else b"retry: %d\n\n" % RETRY_MS)
         more = True
         while more:
             stream.ready.clear()
@@ -231,9 +200,7 @@ class WatchResponse(Response):
             await self._put(send, PING)
 
     async def _put(self, send: Send, data: bytes) -> None:
-        """Send with backpressure. Raises TimeoutError if the reader is stalled."""
-        async with asyncio.timeout(SEND_TIMEOUT):
-            await send(body_of(data))
+        await super()._put(send, data)
         self._sent = self._tick()
 
 
