@@ -12,8 +12,6 @@ DEFAULT_SECONDS = 10
 MAX_SECONDS = 60
 #: The container's PID namespace and two levels inside it, such as Docker in LXC.
 NAMESPACE_LEVELS = 3
-#: Older agents kill bpftrace after the duration, which loses its output; it needs this long to compile and print.
-_OLD_AGENT_MARGIN = 5
 
 
 @dataclass(frozen=True)
@@ -44,11 +42,6 @@ class TraceProgram:
             net = f"$net == {container.net}"
         script = self.source.replace("TASK_IN_SCOPE", f"({task})").replace("NET_IN_SCOPE", f"({net})")
         return f"{script}\ninterval:s:{self.duration} {{ exit(); }}\n"
-
-    def to_request(self) -> TraceRequest:
-        """Return a request for older agents, without a description: they would insert it into the script."""
-        duration = self.duration + _OLD_AGENT_MARGIN
-        return TraceRequest(name=self.name, type="bpftrace", target=self.to_bpftrace(), duration=duration)
 
 
 def resolve(request: TraceRequest) -> TraceProgram:

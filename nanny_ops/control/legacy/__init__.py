@@ -1,4 +1,6 @@
-"""The dialect of older agents (NannyAgent 0.0.15): translated here, decided by the same services as for all agents.
+"""The dialect of older agents (NannyAgent 0.0.15), translated for the services that all agents use.
+
+These agents send no result of a reboot; :mod:`~nanny_ops.control.legacy.reboot` derives one from uptimes.
 
 No lower layer imports this package: the app gives it to the API as its
 :class:`~nanny_ops.control.api.state.Translator`, and calls :func:`register`.

@@ -26,6 +26,8 @@ from nanny_ops.protocol.diagnosis import (
 NOT_FOUND, TIMED_OUT = 127, 124
 #: These agents do not limit output; characters that are kept of one command.
 OUTPUT_CAP = 1024 * 1024
+#: These agents kill bpftrace after the duration, which loses its output; it needs this long to compile and print.
+TRACE_MARGIN = 5
 NO_COUNTS = "This agent does not confirm that a trace has run; its output is only kept as text."
 MISSING_PROGRAM = re.compile(r"\S*bash: (?:line \d+: )?\S+: command not found")
 
@@ -62,8 +64,15 @@ def write_step(step: DiagnosticStep, *, strings: bool) -> dict[str, Any]:
         "response_type": step.response_type,
         "reasoning": step.reasoning,
         "commands": [command["command"] for command in commands] if strings else commands,
-        "ebpf_programs": [trace.resolve(request).to_request() for request in step.ebpf_programs],
+        "ebpf_programs": [_to_script(request) for request in step.ebpf_programs],
     }
+
+
+def _to_script(request: TraceRequest) -> TraceRequest:
+    """Return a request with its whole script, and without a description, which would be inserted into the script."""
+    program = trace.resolve(request)
+    duration = program.duration + TRACE_MARGIN
+    return TraceRequest(name=program.name, type="bpftrace", target=program.to_bpftrace(), duration=duration)
 
 
 def _to_shell(command: DiagnosticCommand) -> str:

@@ -47,13 +47,6 @@ def test_duration_is_bounded() -> None:
     assert durations == [10, 10, 1, 60]
 
 
-def test_older_agents_get_a_script_that_exits_before_they_kill_it() -> None:
-    request = resolve(TraceRequest(name='a"%s', target="dns_latency", duration=3, description='"); x("')).to_request()
-    assert (request.name, request.type, request.description, request.duration) == ("a__s", "bpftrace", "", 8)
-    assert request.target.endswith("interval:s:3 { exit(); }\n")
-    assert "IN_SCOPE" not in request.target
-
-
 def test_programs_filter_by_container_unless_marked_node_wide() -> None:
     for name, built_in in BUILT_INS.items():
         script = resolve(TraceRequest(name=name)).to_bpftrace(Namespaces(4026532001, 4026532002))

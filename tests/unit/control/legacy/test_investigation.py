@@ -15,6 +15,14 @@ def test_a_shell_gets_only_canonical_text() -> None:
     assert "system" not in repr(written)
 
 
+def test_older_agents_get_a_script_that_exits_before_they_kill_it() -> None:
+    asked = TraceRequest(name='a"%s', target="dns_latency", duration=3, description='"); x("')
+    [request] = write_step(DiagnosticStep(ebpf_programs=[asked]), strings=True)["ebpf_programs"]
+    assert (request.name, request.type, request.description, request.duration) == ("a__s", "bpftrace", "", 8)
+    assert request.target.endswith("interval:s:3 { exit(); }\n")
+    assert "IN_SCOPE" not in request.target
+
+
 def test_turns_are_counted_unless_results_come_alone() -> None:
     results = '{"command_results": []}'
     conversations = (["Debian"], ["{}"], ["Debian", "prose"], ["Debian", results, results], [results])
