@@ -98,7 +98,7 @@ class WatchCalls:
             for chunk in answer.iter_bytes():
                 events = list(reader.feed(chunk))
                 for event in events:
-                    data = json.loads(event.data)
+                    data = json.loads(event.data)  # msgspec would end the stream at a lone surrogate in an event
                     if event.name == wire.CLOSED:
                         kind = Unavailable if self._renews else Unauthorized
                         raise kind(str(data["error_description"]))
