@@ -1,4 +1,4 @@
-"""Searches among the processes of this machine, which may end at any moment of a search.
+"""The time limit of programs, and searches among processes, which may end at any moment of a search.
 
 ``Path.glob`` is no use below /proc: it raises when a directory disappears between its listing and its reading.
 """
@@ -8,6 +8,8 @@ import os
 from pathlib import Path
 
 PROC = Path("/proc")
+#: Seconds for a program that a test starts and expects to end: it only stops one that hangs, also on a busy machine.
+TIME_LIMIT = 300
 
 
 def pids(proc: Path = PROC) -> list[int]:

@@ -16,6 +16,7 @@ from typing import Any
 from nanny_ops.lab.lab import Lab, LabNode
 from tests import forked_program, processes
 from tests.job_contract import supervisors
+from tests.processes import TIME_LIMIT
 
 #: What the machine's owner allows unless a test says otherwise.
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
@@ -135,7 +136,9 @@ class AgentProcess:
 
     def status(self) -> dict[str, Any]:
         """Return what ``nanny-agent status --json`` prints."""
-        done = subprocess.run([PROGRAM, "status", "--json"], env=self.environment(), capture_output=True, timeout=60)
+        done = subprocess.run(
+            [PROGRAM, "status", "--json"], env=self.environment(), capture_output=True, timeout=TIME_LIMIT
+        )
         found: dict[str, Any] = json.loads(done.stdout)
         return found
 

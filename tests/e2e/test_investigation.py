@@ -15,6 +15,7 @@ from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import PROGRAM
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.fakes.model import ModelServer, resolution, serve_model
+from tests.processes import TIME_LIMIT
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(300)]
 QUESTION = "No space left on device"
@@ -49,7 +50,7 @@ def site(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
         )
         pid = str(made.container(made.post.vmid).pid())
-        subprocess.run(["nsenter", "-m", "-p", "-t", pid, "sh", "-c", fill], check=True, timeout=60)
+        subprocess.run(["nsenter", "-m", "-p", "-t", pid, "sh", "-c", fill], check=True, timeout=TIME_LIMIT)
         yield made
 
 

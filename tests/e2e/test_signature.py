@@ -18,6 +18,7 @@ from nanny_ops.control.store.tables import script_signatures, scripts
 from nanny_ops.protocol.operation import Outcome
 from tests.e2e.site import Post, Site, until
 from tests.integration.control.conftest import sign_in
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.lxc
 
@@ -102,7 +103,7 @@ def command(site: Site, person: httpx.Client, *words: str) -> None:
     token = person.headers["authorization"].removeprefix("Bearer ")
     env = {"NANNY_URL": site.server.url, "NANNY_TOKEN": token, "PATH": "/usr/bin:/bin"}
     program = Path(sys.executable).parent / "nanny-ops"
-    done = subprocess.run([program, *words], env=env, capture_output=True, text=True, timeout=60)
+    done = subprocess.run([program, *words], env=env, capture_output=True, text=True, timeout=TIME_LIMIT)
     assert done.returncode == 0, done.stderr
 
 

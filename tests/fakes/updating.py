@@ -25,6 +25,7 @@ from nanny_ops.protocol.signature import encode, key_id
 from tests.fakes.control_plane import AGENT, OPEN, FakeControlPlane, make_context
 from tests.fakes.release import archive
 from tests.fakes.versions import FakeRun, make_prefix
+from tests.processes import TIME_LIMIT
 
 KEY = TrustedKey(key_id=key_id(bytes(32)), public_key=encode(bytes(32)), origin="offline", how="file")
 CONTENT = archive("2.0", {"requirements.txt": b"", "pip.whl": b"", "wheels/a.whl": bytes(200_000)})
@@ -105,7 +106,7 @@ class UpdatingAgent:
 
     def live(self) -> bool:
         """Start a process as systemd does and let it live; False when it has nothing more to do."""
-        subprocess.run([str(self.versions.prefix / trial.START)], check=True, timeout=20, capture_output=True)
+        subprocess.run([str(self.versions.prefix / trial.START)], check=True, timeout=TIME_LIMIT, capture_output=True)
         return asyncio.run(self._live())
 
     async def _live(self) -> bool:

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.house.tree import ROOT
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 HEAVY = (
@@ -19,7 +20,7 @@ PROGRAM = "import json, sys, {module}; print(json.dumps(sorted(sys.modules)))"
 
 def _loaded(module: str) -> set[str]:
     code = PROGRAM.format(module=module)
-    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True, capture_output=True, timeout=60)
+    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True, capture_output=True, timeout=TIME_LIMIT)
     return {name.partition(".")[0] for name in json.loads(done.stdout)}
 
 

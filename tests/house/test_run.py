@@ -6,10 +6,13 @@ from pathlib import Path
 import pytest
 
 from tests.house.tree import ROOT
+from tests.processes import TIME_LIMIT
 
 
 def _run(*words: str, cwd: Path = ROOT) -> "subprocess.CompletedProcess[str]":
-    return subprocess.run([ROOT / "run", *words], cwd=cwd, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(
+        [ROOT / "run", *words], cwd=cwd, capture_output=True, text=True, timeout=TIME_LIMIT, check=False
+    )
 
 
 def test_alone_it_lists_its_commands(tmp_path: Path) -> None:

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from pathlib import Path
 
+from tests.processes import TIME_LIMIT
+
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "nanny_ops"
 
@@ -85,5 +87,5 @@ def modules() -> list[Module]:
 def tracked_files() -> list[Path]:
     """Return every file that is, or is about to be, under version control."""
     listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    done = subprocess.run(listing, cwd=ROOT, check=True, capture_output=True, timeout=60)
+    done = subprocess.run(listing, cwd=ROOT, check=True, capture_output=True, timeout=TIME_LIMIT)
     return [path for name in done.stdout.decode().split("\0") if name and (path := ROOT / name).is_file()]

@@ -22,12 +22,13 @@ from nanny_ops.protocol.enrollment import TokenFile
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.control_plane import URL, FakeControlPlane, patch_record
 from tests.fakes.machine_client import FakeMachineClient
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small file system needs root")
 
 
 def mount(*words: str) -> None:
-    done = run(["mount", *words], timeout=20)
+    done = run(["mount", *words], timeout=TIME_LIMIT)
     assert done.exit_code == 0, done.stderr
 
 
@@ -37,7 +38,7 @@ def disk(tmp_path: Path) -> Iterator[Path]:
     folder.mkdir()
     mount("-t", "tmpfs", "-o", "size=1m", "tmpfs", str(folder))
     yield folder
-    run(["umount", "-l", str(folder)], timeout=20)
+    run(["umount", "-l", str(folder)], timeout=TIME_LIMIT)
 
 
 def fill(disk: Path) -> Path:

@@ -9,6 +9,7 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.image import configured_mirror
 from nanny_ops.machine.run import run
 from tests.integration.debian_root import ALL, Root, root
+from tests.processes import TIME_LIMIT
 
 __all__ = ["root"]
 
@@ -110,7 +111,7 @@ def test_programs_that_ask_after_every_upgrade_do_not_ask(root: Root) -> None:
     root.write("/etc/apt/listchanges.conf.d/ask.conf", "[apt]\nfrontend=pager\nconfirm=true\nwhich=both\n")
     news = {"usr/share/doc/nanny-demo-lib/NEWS.Debian": NEWS, "usr/share/doc/nanny-demo-lib/changelog.Debian": NEWS}
     AptRepository(root.path / "srv/nanny-repo").add(Deb("nanny-demo-lib", "2.6-1", news))
-    hooks = run(["chroot", str(root.path), "apt-config", "dump"], timeout=20).stdout
+    hooks = run(["chroot", str(root.path), "apt-config", "dump"], timeout=TIME_LIMIT).stdout
     assert b"needrestart" in hooks
     assert b"apt-listchanges" in hooks
     assert root.patch()[:2] == (0, ALL)

@@ -16,6 +16,7 @@ from nanny_ops.machine.job import BUSY
 from nanny_ops.machine.launcher import detached
 from nanny_ops.machine.verbs import JobPhase, JobResult
 from tests.job_contract import signed
+from tests.processes import TIME_LIMIT
 
 
 @pytest.fixture
@@ -124,6 +125,6 @@ import pathlib, sys
 from nanny_ops.machine import fork_server
 fork_server.serve(pathlib.Path(sys.argv[1]), lambda: print("ready"), idle=0.1)
 """
-    done = subprocess.run([sys.executable, "-c", code, place], capture_output=True, timeout=60, check=True)
+    done = subprocess.run([sys.executable, "-c", code, place], capture_output=True, timeout=TIME_LIMIT, check=True)
     assert done.stdout == b"ready\n"
     assert not (place / fork_client.socket_name()).exists()

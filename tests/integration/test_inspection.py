@@ -17,6 +17,7 @@ from nanny_ops.machine.inspection import run_step
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.diagnosis import CommandResult, Scope
 from tests.e2e.site import until
+from tests.processes import TIME_LIMIT
 from tests.steps import CONTAINER, step
 
 pytestmark = pytest.mark.lxc
@@ -51,7 +52,7 @@ def lab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 
 
 def inside(lab: Lab, script: str) -> str:
-    done = run([str(lab.nodes[0].bin_dir / "pct"), "exec", "101", "--", "sh", "-ec", script], timeout=60)
+    done = run([str(lab.nodes[0].bin_dir / "pct"), "exec", "101", "--", "sh", "-ec", script], timeout=TIME_LIMIT)
     assert done.exit_code == 0, done
     return done.stdout.decode()
 
@@ -94,7 +95,7 @@ def test_a_hung_mount_delays_only_its_own_command(lab: Lab) -> None:
     with Path("/dev/fuse").open("r+b", buffering=0) as device:
         options = f"fd={device.fileno()},rootmode=40000,user_id=0,group_id=0"
         mount = ["/bin/mount", "-cin", "-t", "fuse", "-o", options, "unanswered", "/mnt"]
-        subprocess.run([*enter, *mount], pass_fds=[device.fileno()], check=True, timeout=30)
+        subprocess.run([*enter, *mount], pass_fds=[device.fileno()], check=True, timeout=TIME_LIMIT)
         hung, root, every = inspect(lab, "timeout 1 stat -f /mnt", "stat -f /", "df -P")
     assert [hung.status, root.status, every.status] == ["timeout", "exited", "exited"]
     assert " /dev\n" in every.output
@@ -104,7 +105,7 @@ def test_a_hung_mount_delays_only_its_own_command(lab: Lab) -> None:
 def test_network_checks_reach_only_hosts_in_use(lab: Lab) -> None:
     (lab.guest(101).rootfs / "etc/resolv.conf").write_text("nameserver 192.0.2.53\n")
     argv = ["nsenter", "-n", "-t", str(lab.guest(101).pid()), sys.executable, "-c", NAME_SERVER]
-    assert run([*argv[:4], "ip", "link", "set", "lo", "up"], timeout=30).exit_code == 0
+    assert run([*argv[:4], "ip", "link", "set", "lo", "up"], timeout=TIME_LIMIT).exit_code == 0
     with subprocess.Popen(argv, stdout=subprocess.PIPE) as server:
         server.stdout.readline()
         local, used, other = inspect(

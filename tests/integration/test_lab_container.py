@@ -16,6 +16,7 @@ from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.lab.tree import tree_hash
 from nanny_ops.machine.run import ProcessResult, run
 from tests.lab_fixtures import real_lab
+from tests.processes import TIME_LIMIT
 
 __all__ = ["real_lab"]
 
@@ -162,8 +163,8 @@ def test_a_failed_push_ends_with_0(running: Lab, tmp_path: Path, target: str, te
 def test_stop_ends_what_runs_with_137_and_shutdown_with_143(running: Lab) -> None:
     stop, shutdown = f"pct stop {VMID}", f"pct shutdown {VMID} --timeout 20"
     for command, code in ((stop, 137), (shutdown, 143)):
-        script = f'PATH="$1:$PATH"; pct exec {VMID} -- sleep 60 & p=$!; sleep 1; {command} || exit 9; wait $p; echo $?'
-        done = run(["sh", "-c", script, "sh", str(running.nodes[0].bin_dir)], timeout=60)
+        script = f'PATH="$1:$PATH"; pct exec {VMID} -- sleep 999 & p=$!; sleep 1; {command} || exit 9; wait $p; echo $?'
+        done = run(["sh", "-c", script, "sh", str(running.nodes[0].bin_dir)], timeout=TIME_LIMIT)
         assert done.stdout.decode() == f"{code}\n"
         assert pct(running, "status", str(VMID)).stdout == b"status: stopped\n"
         refused = inside(running, "true")
@@ -223,7 +224,7 @@ def test_a_further_package_can_be_offered(running: Lab) -> None:
 
 def test_two_containers_are_two(running: Lab) -> None:
     assert running.real_vmids() == [101, 102]
-    other = run([str(running.nodes[1].bin_dir / "pct"), "exec", "102", "--", "hostname"], timeout=30)
+    other = run([str(running.nodes[1].bin_dir / "pct"), "exec", "102", "--", "hostname"], timeout=TIME_LIMIT)
     assert other.stdout == b"db1\n"
     assert pct(running, "exec", "102", "--", "true").exit_code == 2
 

@@ -17,6 +17,7 @@ from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import Upid, follow
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import ProxmoxAccess
+from tests.processes import TIME_LIMIT
 
 #: Containers of node pve1 in a plan of twelve guests: one on a directory, one on a storage with snapshots.
 PLAIN, SNAP = Guest("pve1", "lxc", 101), Guest("pve1", "lxc", 104)
@@ -97,7 +98,7 @@ def test_after_the_expected_votes_were_set_a_guest_is_rebooted_although_the_api_
     lab.cluster.expect_one()
     assert next(row for row in api.get("cluster/status") if row["type"] == "cluster")["quorate"] == 0
     assert json.loads(members.read_text())["cluster"]["quorate"] == 1
-    assert b"Quorate:          Yes" in run([str(lab.nodes[0].bin_dir / "pvecm"), "status"], timeout=30).stdout
+    assert b"Quorate:          Yes" in run([str(lab.nodes[0].bin_dir / "pvecm"), "status"], timeout=TIME_LIMIT).stdout
     power.reboot(api, PLAIN)
     preflight.check_quorum(api)
     lab.cluster.reported_quorate = None

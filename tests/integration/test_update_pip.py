@@ -23,6 +23,7 @@ from release.wheel import MACHINES, PYTHONS, architecture, fetch
 from release.wheelhouse import CACHE
 from tests.fakes.release import archive
 from tests.fakes.versions import make_prefix
+from tests.processes import TIME_LIMIT
 
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = pytest.mark.skipif(MINE not in PYTHONS, reason=f"Wheelhouses are not made for Python {MINE}.")
@@ -100,7 +101,9 @@ def test_killed_inside_pip_nothing_is_left_and_asked_again_it_is_whole(order: St
     assert "ended with -9" in refused.value.message
     assert (left(versions), versions.current) == (before, "1.0")
     name = stage(order, versions)
-    said = subprocess.run([versions.home(name) / "bin/nanny-agent"], capture_output=True, check=True, timeout=30)
+    said = subprocess.run(
+        [versions.home(name) / "bin/nanny-agent"], capture_output=True, check=True, timeout=TIME_LIMIT
+    )
     assert said.stdout == b"nanny-agent 2.0\n"
     assert versions.current == "1.0"
     assert left(versions) == before | {name}
@@ -112,11 +115,11 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
         pytest.skip("A small disk is mounted by root only.")
     place = tmp_path / "disk"
     place.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK}", "tmpfs", place], check=True, timeout=30)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK}", "tmpfs", place], check=True, timeout=TIME_LIMIT)
     try:
         yield place
     finally:
-        subprocess.run(["umount", place], check=True, timeout=30)
+        subprocess.run(["umount", place], check=True, timeout=TIME_LIMIT)
 
 
 @pytest.mark.rows("F7")

@@ -31,6 +31,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.protocol.probe import Probe
+from tests.processes import TIME_LIMIT
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
 VMID = 201
@@ -184,4 +185,4 @@ def test_a_change_that_breaks_a_machine_and_its_guest_agent_is_set_back(
 
 def on_disk(machine: EmulatedMachine, path: str) -> bytes:
     """Return what a file of a machine without power holds, nothing where there is none."""
-    return run(["debugfs", "-R", f"cat {path}", str(machine.disk)], timeout=60).stdout
+    return run(["debugfs", "-R", f"cat {path}", str(machine.disk)], timeout=TIME_LIMIT).stdout

@@ -11,6 +11,7 @@ from nanny_ops.lab.deb import build as build_deb
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.machine.run import ProcessResult, run
 from tests.machines.conftest import need_machines
+from tests.processes import TIME_LIMIT
 
 # The first run has to make the image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
@@ -36,7 +37,7 @@ def root(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator[Pa
 
 def inside(root: Path, *argv: str) -> ProcessResult:
     environ = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
-    return run(["chroot", str(root), *argv], timeout=60, env=environ)
+    return run(["chroot", str(root), *argv], timeout=TIME_LIMIT, env=environ)
 
 
 def test_apt_refuses_and_names_the_python_that_is_needed(root: Path) -> None:

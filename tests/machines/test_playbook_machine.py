@@ -13,6 +13,7 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.integration.control.test_playbook_api import ended, order
 from tests.machines.conftest import need_machines
+from tests.processes import TIME_LIMIT
 from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(600)]
@@ -33,7 +34,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SystemdMachine
 def site(machine: SystemdMachine, tmp_path: Path) -> Iterator[Server]:
     """A control plane with a key that the machine lets in; it knows no host's key yet."""
     key, known = tmp_path / "key", tmp_path / "known_hosts"
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=30)
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=TIME_LIMIT)
     machine.must("mkdir", "-p", "-m", "700", "/root/.ssh")
     machine.put(key.with_suffix(".pub"), "/root/.ssh/authorized_keys")
     known.write_text("")

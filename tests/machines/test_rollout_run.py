@@ -28,6 +28,7 @@ from tests.integration.control.test_playbook_api import order
 from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.tls_door import TlsDoor
+from tests.processes import TIME_LIMIT
 from tests.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
@@ -95,7 +96,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     need_machines()
     home = tmp_path_factory.mktemp("rollout")
     key, own = home / "key", home / "own"
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=30)
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=TIME_LIMIT)
     (own / "packages").mkdir(parents=True)
     package = build(OLD, EPOCH, own / "packages", architecture())
     archive = build_wheelhouse(NEW, EPOCH, home, MACHINES[architecture()])

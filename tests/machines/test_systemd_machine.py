@@ -17,6 +17,7 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import run
 from tests.machines.conftest import need_machines
+from tests.processes import TIME_LIMIT
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
@@ -50,7 +51,7 @@ def traces(machine: SystemdMachine) -> list[str]:
     """Return what a machine has left on this host."""
     left = [str(path) for path in (machine.home, *nspawn.groups(machine.name)) if path.exists()]
     left += [line for line in Path("/proc/self/mounts").read_text().splitlines() if machine.name in line]
-    links = run(["ip", "-oneline", "link"], timeout=10).stdout.decode()
+    links = run(["ip", "-oneline", "link"], timeout=TIME_LIMIT).stdout.decode()
     left += [line for line in links.splitlines() if machine.name in line]
     return left + [
         f"{parent}/{name}"

@@ -18,6 +18,7 @@ from nanny_ops.lab import systemd_machine, testbed_keeper
 from nanny_ops.lab.testbed_keeper import OWNER, Process
 from tests import processes
 from tests.machines.conftest import need_machines
+from tests.processes import TIME_LIMIT
 
 # The first one may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
@@ -58,7 +59,7 @@ def test_machines_reach_each_other_and_a_control_plane(tmp_path: Path) -> None:
         safely = ["-o", "StrictHostKeyChecking=yes", "-o", f"UserKnownHostsFile={yard['known_hosts']}"]
         ssh = ["ssh", "-i", yard["key_file"], *safely, f"root@{address}", "python3", "-c", f"'{REACH}'"]
         for name, number in (("two", "22"), ("host", port)):
-            subprocess.run([*ssh, name, number], check=True, timeout=60)
+            subprocess.run([*ssh, name, number], check=True, timeout=TIME_LIMIT)
         token = Path(yard["control_plane"]["token_file"]).read_text().strip()
         trusted = ssl.create_default_context(cafile=yard["control_plane"]["ca_file"])
         with httpx.Client(base_url=yard["control_plane"]["url"], verify=trusted, timeout=30) as http:

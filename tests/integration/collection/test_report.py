@@ -10,6 +10,7 @@ import httpx
 import pytest
 
 from tests.integration.collection.conftest import BIN, Ansible
+from tests.processes import TIME_LIMIT
 
 #: Programs of Ansible start slowly where all cores are busy.
 pytestmark = pytest.mark.timeout(300)
@@ -90,5 +91,5 @@ def nanny_ops(ansible: Ansible, *words: str) -> str:
         "NANNY_TOKEN": ansible.token,
     }
     return subprocess.run(
-        [BIN / "nanny-ops", *words], env=env, capture_output=True, text=True, check=True, timeout=60
+        [BIN / "nanny-ops", *words], env=env, capture_output=True, text=True, check=True, timeout=TIME_LIMIT
     ).stdout

@@ -22,6 +22,7 @@ from nanny_ops.machine.run import run
 from tests.integration.conformance.rig_lab import opened
 from tests.integration.conformance.transcript import Transcript, differ, transcripts
 from tests.lab_fixtures import need_real_containers
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.lxc
 
@@ -116,7 +117,7 @@ def compare(lab: Lab, recorded: Transcript, files: Path, runner: Runner) -> list
 
 def _start(lab: Lab, argv: list[str], stdin: str | None) -> tuple[int | None, bytes, bytes]:
     program = lab.nodes[0].bin_dir / argv[0]
-    done = run([str(program), *argv[1:]], timeout=60, stdin=stdin.encode() if stdin else None, env=ENVIRON)
+    done = run([str(program), *argv[1:]], timeout=TIME_LIMIT, stdin=stdin.encode() if stdin else None, env=ENVIRON)
     return done.exit_code, done.stdout, done.stderr
 
 

@@ -18,6 +18,7 @@ from websockets.sync.client import connect
 from nanny_ops.control.services.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
+from tests.processes import TIME_LIMIT
 from tests.served_app import PATIENCE, send, until, wait_for
 
 EXAMPLE = Path(__file__).parents[3] / "packaging/control/nginx.conf"
@@ -46,7 +47,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     server.start()
     port = free_port()
     main = configure(home, port, server.port)
-    subprocess.run([PROGRAM, "-t", "-e", home / "error.log", "-c", main], check=True, timeout=20)
+    subprocess.run([PROGRAM, "-t", "-e", home / "error.log", "-c", main], check=True, timeout=TIME_LIMIT)
     proxy = subprocess.Popen([PROGRAM, "-e", home / "error.log", "-c", main])
     try:
         with httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=False, timeout=20) as client:

@@ -17,6 +17,7 @@ from nanny_ops.control.services.signing import Signer
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.signature import decode, key_message, script_message
 from tests.integration.control.conftest import Agent, Server
+from tests.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 
@@ -88,7 +89,7 @@ def test_a_key_made_by_openssl_signs_by_the_command_line(
         ["genpkey", "-algorithm", "ed25519", "-out", private],
         ["pkey", "-in", private, "-pubout", "-out", public],
     ):
-        subprocess.run(["openssl", *argv], check=True, timeout=20)
+        subprocess.run(["openssl", *argv], check=True, timeout=TIME_LIMIT)
     entered = call(server, admin, signing_key.app, "add", str(public), "--name", "by openssl")
     assert entered.exit_code == 0, entered.output
     name = entered.stdout.strip()

@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli import token as cli
 from nanny_ops.errors import NotFound
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
+from tests.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 
@@ -213,12 +214,14 @@ def test_the_real_agent_registers_with_a_token_file(server: Server, tmp_path: Pa
     env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
     env |= {"NANNYAPI_URL": server.url, "NANNY_AGENT_STATE_DIR": str(tmp_path / "state")}
     words = [str(program), "register", "--token-file", str(file)]
-    done = subprocess.run(words, env=env, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(words, env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
     assert done.returncode == 0, done.stderr
     kept = json.loads((tmp_path / "state" / "token.json").read_text())
     assert kept["agent_id"] in done.stdout
     assert secret not in done.stdout + done.stderr + json.dumps(kept)
-    again = subprocess.run([*words, "--force"], env=env, capture_output=True, text=True, timeout=60, check=False)
+    again = subprocess.run(
+        [*words, "--force"], env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False
+    )
     assert (again.returncode, "used up" in again.stderr) == (6, True)
 
 
@@ -240,7 +243,7 @@ def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
             until(lambda: "event=link_up" in said.read_text())
             operator.post(f"/api/tokens/{first['id']}/revoke").raise_for_status()
             shown = subprocess.run(
-                [program, "status"], env=env, capture_output=True, text=True, timeout=60, check=False
+                [program, "status"], env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False
             )
             assert (shown.returncode, "revoked" in shown.stdout) == (4, True)
         finally:
@@ -259,7 +262,7 @@ def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
 
 
 def run(*words: str, env: dict[str, str]) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(words, env=env, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(words, env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
 
 
 def until(condition: Callable[[], Any], seconds: float = 60) -> None:

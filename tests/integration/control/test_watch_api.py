@@ -17,6 +17,7 @@ import pytest
 from nanny_ops.client import Client
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Event, Listener, deliver, eventually, order
+from tests.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 STEPS = [
@@ -312,7 +313,7 @@ def test_the_command_shows_it_and_leaves_it_alone_on_ctrl_c(
     assert f"nanny-ops patch cancel {placed}" in (tmp_path / "said").read_text()
     assert operator.get(f"/api/patches/{placed}").json()["status"] == "running"
     deliver(agent, placed, b"Setting up bash (5.2) ...\n", report={"steps": STEPS}).raise_for_status()
-    done = subprocess.run([*words, "--json"], env=env, capture_output=True, check=True, timeout=60)
+    done = subprocess.run([*words, "--json"], env=env, capture_output=True, check=True, timeout=TIME_LIMIT)
     lines = [json.loads(line) for line in done.stdout.splitlines()]
     assert [line["event"] for line in lines[-2:]] == ["status", "end"]
     assert lines[-1]["operation"]["status"] == "completed"

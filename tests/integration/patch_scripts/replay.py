@@ -8,6 +8,7 @@ from typing import Any
 
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
+from tests.processes import TIME_LIMIT
 
 #: The program: of the files in the case, the first whose words are all among its own is what it says, and how it ends.
 PLAYER = r"""#!/bin/sh
@@ -43,7 +44,7 @@ class System:
         script = self.case / f"{manager}.sh"
         script.write_bytes(assembled(script.name))
         environment = {"PATH": f"{self.bin}:/usr/bin:/bin", "NANNY_ROOT": str(self.root), "NANNY_LOCK_PAUSE": "0"}
-        return run([*shell, str(script), *words], timeout=60, env=environment)
+        return run([*shell, str(script), *words], timeout=TIME_LIMIT, env=environment)
 
     @property
     def calls(self) -> list[str]:

@@ -16,6 +16,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import Interrupted, LockHolder
+from tests.processes import TIME_LIMIT
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "apt"
 WHOLE = assembled("apt.sh")
@@ -181,7 +182,7 @@ class Apt:
             "NANNY_LOCK_PAUSE": "0",
             "NANNY_ROOT": f"{self.state}/root",
         }
-        done = run([*self.shell, str(self.script), *arguments], timeout=30, env=environment)
+        done = run([*self.shell, str(self.script), *arguments], timeout=TIME_LIMIT, env=environment)
         assert not [folder for folder in self.private_folders() if Path(folder).exists()], "left behind"
         return done
 
@@ -425,7 +426,7 @@ def test_a_system_without_apt_is_told(apt, tmp_path):
         (tools / tool).symlink_to(shutil.which(tool))
     text = WHOLE.decode().replace(":/usr/sbin:/sbin:/usr/bin:/bin\n", "\n", 1)
     (tmp_path / "apt.sh").write_text(text)
-    done = run([*apt.shell, str(tmp_path / "apt.sh"), "--dry-run"], timeout=10, env={"PATH": str(tools)})
+    done = run([*apt.shell, str(tmp_path / "apt.sh"), "--dry-run"], timeout=TIME_LIMIT, env={"PATH": str(tools)})
     assert done.exit_code == 3
     assert done.stdout.splitlines()[-1] == b"[]"
     assert b"apt-get is not installed" in done.stderr

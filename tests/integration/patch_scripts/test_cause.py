@@ -6,6 +6,7 @@ import pytest
 
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
+from tests.processes import TIME_LIMIT
 
 RECORDED = Path(__file__).parents[2] / "golden/packages/causes"
 SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
@@ -116,7 +117,7 @@ SCRIPTS = {
 
 def said(shell: list[str], text: str, *words: str) -> list[str]:
     argv = [*shell, "-c", f'. "$0"; {text}', str(FOLDER / "cause.sh"), *words]
-    done = run(argv, timeout=60, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C"}, cwd=RECORDED)
+    done = run(argv, timeout=TIME_LIMIT, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C"}, cwd=RECORDED)
     assert (done.exit_code, done.stderr) == (0, b"")
     return done.stdout.decode().splitlines()
 

@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import assembled, scripts
 from nanny_ops.patch_scripts.distribution import SERVED, script_for
+from tests.processes import TIME_LIMIT
 
 RECORDED = json.loads((Path(__file__).parents[2] / "recorded/os-release.json").read_text())
 #: What a script needs to find before it reads on; none of them tells anything, so each script ends soon after.
@@ -38,7 +39,9 @@ def test_it_is_taken_by_the_script_that_is_sent(tmp_path: Path, release: dict[st
     takes = set()
     for script in sorted({f"{sent or 'apt'}.sh", NEIGHBOURS.get(sent, "dnf.sh")}):
         (tmp_path / script).write_bytes(assembled(script))
-        done = run(["dash", str(tmp_path / script), "--dry-run", "--lock-timeout=0"], timeout=60, env=environment)
+        done = run(
+            ["dash", str(tmp_path / script), "--dry-run", "--lock-timeout=0"], timeout=TIME_LIMIT, env=environment
+        )
         if done.exit_code == 3:
             assert f"this system is '{release['id']}' {release['version']}; this" in done.stderr.decode()
         else:
@@ -52,7 +55,7 @@ def test_an_image_that_is_replaced_as_a_whole_is_left_alone(tmp_path: Path) -> N
     (tmp_path / "root/run").mkdir()
     (tmp_path / "root/run/ostree-booted").touch()
     (tmp_path / "dnf.sh").write_bytes(assembled("dnf.sh"))
-    done = run(["dash", str(tmp_path / "dnf.sh"), "--dry-run"], timeout=60, env=environment)
+    done = run(["dash", str(tmp_path / "dnf.sh"), "--dry-run"], timeout=TIME_LIMIT, env=environment)
     assert (done.exit_code, b"rpm-ostree" in done.stderr) == (3, True)
 
 

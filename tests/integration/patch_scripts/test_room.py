@@ -10,6 +10,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.script_run import evaluate
 from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.operation import Outcome
+from tests.processes import TIME_LIMIT
 
 #: KiB or inodes that are free, by folder and option.
 DF = """#!/bin/sh
@@ -47,7 +48,7 @@ def check(
     text = '. "$0/common.sh"; . "$0/room.sh"; self=apt.sh dry_run=$2 work=$3; trap - EXIT; check_room "$1"; echo "[]"'
     words = [str(FOLDER), str(machine / "plan"), str(dry_run).lower(), work]
     environment = {"PATH": f"{machine}/bin:/usr/bin:/bin", "NANNY_ROOT": f"{machine}/root", "FREE": f"{machine}/free"}
-    return run([*shell, "-c", text, *words], timeout=60, env=environment)
+    return run([*shell, "-c", text, *words], timeout=TIME_LIMIT, env=environment)
 
 
 def test_busybox_measures_with_its_own_programs(machine: Path) -> None:

@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.patch_scripts.replay import told
+from tests.processes import TIME_LIMIT
 
 #: One package has an update. The first upgrade ends with the code in $HOME/code, after what is in $HOME/said.
 ZYPPER = r"""#!/bin/sh
@@ -42,7 +43,7 @@ def upgrade(home: Path, code: int, said: str = "") -> ProcessResult:
         (home / "bin" / name).chmod(0o755)
     (home / "zypper.sh").write_bytes(assembled("zypper.sh"))
     environment = {"PATH": f"{home}/bin:/usr/bin:/bin", "HOME": str(home), "NANNY_ROOT": str(home / "root")}
-    return run(["dash", str(home / "zypper.sh")], timeout=60, env=environment | {"NANNY_LOCK_PAUSE": "0"})
+    return run(["dash", str(home / "zypper.sh")], timeout=TIME_LIMIT, env=environment | {"NANNY_LOCK_PAUSE": "0"})
 
 
 @pytest.mark.parametrize("code", [0, 100, 101, 102, 103])

@@ -11,6 +11,7 @@ import pytest
 from release.package import build
 from release.wheel import PYTHONS, architecture
 from tests.built import EPOCH
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.skipif(shutil.which("dpkg-deb") is None, reason="Debian packages are made by dpkg-deb.")
 #: Where a package of this kind may put files.
@@ -28,7 +29,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def ask(*argv: str | Path) -> str:
-    return subprocess.run(["dpkg-deb", *argv], capture_output=True, text=True, timeout=60, check=True).stdout
+    return subprocess.run(["dpkg-deb", *argv], capture_output=True, text=True, timeout=TIME_LIMIT, check=True).stdout
 
 
 def test_its_fields(package: Path) -> None:

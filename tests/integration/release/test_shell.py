@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.machine.run import run
 from release.package import SCRIPTS
 from release.wheelhouse import PACKAGING
+from tests.processes import TIME_LIMIT
 
 FILES = [
     *(PACKAGING / "debian" / script for script in SCRIPTS),
@@ -25,5 +26,5 @@ def test_shellcheck_finds_nothing(file: Path) -> None:
         if os.environ.get("CI"):
             pytest.fail(reason)
         pytest.skip(reason)
-    done = run([program, "--external-sources", str(file)], timeout=60, cwd=str(PACKAGING.parent))
+    done = run([program, "--external-sources", str(file)], timeout=TIME_LIMIT, cwd=str(PACKAGING.parent))
     assert done.exit_code == 0, done.stdout.decode()

@@ -18,6 +18,7 @@ from release.product import AGENT
 from release.wheel import MACHINES, PYTHONS, architecture
 from release.wheelhouse import build
 from tests.built import EPOCH
+from tests.processes import TIME_LIMIT
 
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = [
@@ -57,7 +58,7 @@ def install(house: Path, prefix: Path, *options: str) -> "subprocess.CompletedPr
 
 def version(prefix: Path) -> str:
     asked = [prefix / "bin/nanny-agent", "--version"]
-    return subprocess.run(asked, capture_output=True, text=True, timeout=30, check=True).stdout.strip()
+    return subprocess.run(asked, capture_output=True, text=True, timeout=TIME_LIMIT, check=True).stdout.strip()
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +88,9 @@ def test_a_version_is_installed_beside_the_one_before_and_older_ones_go(unpacked
 def test_playbooks_that_ship_find_the_roles_that_ship(installed: Path, tmp_path: Path) -> None:
     ansible = {"PYTHONPATH": sysconfig.get_path("purelib")}  # without the project, which lies elsewhere
     argv = [installed / "versions" / VERSION / "bin/python", "-P", "-c", ASK]  # as programs have it in their first line
-    asked = subprocess.run(argv, capture_output=True, text=True, timeout=60, env=ansible, cwd=tmp_path, check=False)
+    asked = subprocess.run(
+        argv, capture_output=True, text=True, timeout=TIME_LIMIT, env=ansible, cwd=tmp_path, check=False
+    )
     assert asked.returncode == 0, asked.stderr
     playbooks, environment = json.loads(asked.stdout)
     assert {"rollout_agents.yml", "uninstall.yml"} <= {Path(path).name for path in playbooks}
@@ -95,7 +98,7 @@ def test_playbooks_that_ship_find_the_roles_that_ship(installed: Path, tmp_path:
     assert environment["ANSIBLE_COLLECTIONS_PATH"].startswith(f"{installed}/versions/{VERSION}/ansible/collections:")
     check = [Path(sys.executable).with_name("ansible-playbook"), "--syntax-check", *playbooks]
     checked = subprocess.run(
-        check, capture_output=True, text=True, timeout=60, env=environment, cwd=tmp_path, check=False
+        check, capture_output=True, text=True, timeout=TIME_LIMIT, env=environment, cwd=tmp_path, check=False
     )
     assert checked.returncode == 0, checked.stderr
     assert checked.stdout.count("playbook: ") == len(playbooks)
@@ -158,4 +161,4 @@ def test_a_python_without_wheels_is_refused_by_name(unpacked: Path, tmp_path: Pa
 @pytest.mark.parametrize("words", [["--prefix"], ["--prefix", "relative"], ["--surprise"]])
 def test_wrong_words_are_refused(unpacked: Path, words: list[str]) -> None:
     argv = [unpacked / "install.sh", *words]
-    assert subprocess.run(argv, capture_output=True, timeout=30, check=False).returncode in (1, 2)
+    assert subprocess.run(argv, capture_output=True, timeout=TIME_LIMIT, check=False).returncode in (1, 2)

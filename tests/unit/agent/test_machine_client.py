@@ -12,6 +12,7 @@ from nanny_ops.agent.machine_client import InProcessClient, SplitClient
 from nanny_ops.errors import DiskFull, MachineError
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import CancelJob, DeleteJob, GetJob, JobPhase, JobState, ReadMetrics
+from tests.processes import TIME_LIMIT
 from tests.steps import step
 
 
@@ -82,11 +83,11 @@ def test_a_verb_that_hangs_does_not_keep_the_process_from_ending(tmp_path: Path)
         "from nanny_ops.agent.machine_client import InProcessClient\n"
         "from nanny_ops.errors import MachineError\n"
         "from nanny_ops.machine.verbs import ReadMetrics\n"
-        "machine = InProcessClient(lambda verb, *, jobs_dir: time.sleep(300), "
+        "machine = InProcessClient(lambda verb, *, jobs_dir: time.sleep(3600), "
         "jobs_dir=pathlib.Path('.'), deadline=0.05)\n"
         "try:\n    asyncio.run(machine.do(ReadMetrics()))\nexcept MachineError:\n    machine.close()\n"
     )
-    done = run([sys.executable, "-c", program], timeout=60)
+    done = run([sys.executable, "-c", program], timeout=TIME_LIMIT)
     assert (done.exit_code, done.timed_out, done.stderr) == (0, False, b"")
 
 

@@ -11,6 +11,7 @@ from nanny_ops.cli.offline_key import load, make, read_public
 from nanny_ops.control.services.signing import Signer
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.signature import decode, key_id
+from tests.processes import TIME_LIMIT
 
 
 def never() -> str:
@@ -18,7 +19,7 @@ def never() -> str:
 
 
 def openssl(*words: str | Path) -> None:
-    subprocess.run(["openssl", *words], check=True, timeout=60, capture_output=True)
+    subprocess.run(["openssl", *words], check=True, timeout=TIME_LIMIT, capture_output=True)
 
 
 def assert_signs(key: Signer) -> None:

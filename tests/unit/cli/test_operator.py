@@ -14,6 +14,7 @@ import typer.main
 import nanny_ops
 from nanny_ops.cli.operator import ALIASES, NOUNS, advice, app, main
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
+from tests.processes import TIME_LIMIT
 
 Failure = Callable[..., tuple[Any, str]]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
@@ -21,7 +22,9 @@ PROGRAM = Path(sys.executable).parent / "nanny-ops"
 
 def call(*arguments: str, **environ: str) -> "subprocess.CompletedProcess[str]":
     env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")} | environ
-    return subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, timeout=60, env=env, check=False)
+    return subprocess.run(
+        [PROGRAM, *arguments], capture_output=True, text=True, timeout=TIME_LIMIT, env=env, check=False
+    )
 
 
 def test_version() -> None:
@@ -97,7 +100,9 @@ def loaded_by(*arguments: str) -> set[str]:
         "from nanny_ops.cli.operator import main; main()"
     )
     env = {**os.environ, "NANNY_URL": "http://127.0.0.1:9", "NANNY_TOKEN": "x"}
-    done = subprocess.run([sys.executable, "-c", code, *arguments], capture_output=True, text=True, env=env, timeout=60)
+    done = subprocess.run(
+        [sys.executable, "-c", code, *arguments], capture_output=True, text=True, env=env, timeout=TIME_LIMIT
+    )
     return set(json.loads(done.stderr.splitlines()[-1]))
 
 

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.processes import TIME_LIMIT
+
 pytestmark = pytest.mark.process
 
 
@@ -15,7 +17,7 @@ def test_a_broken_database_ends_the_server_with_its_reason(tmp_path: Path) -> No
     env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")}
     done = subprocess.run(
         [Path(sys.executable).parent / "nanny-ops", "serve", "--port", "0"],
-        env={**env, "NANNY_DATA_DIR": str(tmp_path)}, capture_output=True, text=True, timeout=60, check=False,
+        env={**env, "NANNY_DATA_DIR": str(tmp_path)}, capture_output=True, text=True, timeout=TIME_LIMIT, check=False,
     )  # fmt: skip
     assert done.returncode == 1
     assert "file is not a database" in done.stderr

@@ -9,6 +9,7 @@ import pytest
 
 from nanny_ops.cli.shell import install, script
 from nanny_ops.errors import SettingsError
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
@@ -16,7 +17,7 @@ PROGRAM = Path(sys.executable).parent / "nanny-ops"
 
 def run(*argv: str | Path, **environ: str) -> "subprocess.CompletedProcess[str]":
     env = {**os.environ, "PATH": f"{PROGRAM.parent}:{os.environ['PATH']}", **environ}
-    return subprocess.run(argv, capture_output=True, text=True, timeout=60, env=env, check=False)
+    return subprocess.run(argv, capture_output=True, text=True, timeout=TIME_LIMIT, env=env, check=False)
 
 
 def test_bash_completes_after_an_installation(tmp_path: Path) -> None:

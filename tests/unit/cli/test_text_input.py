@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.cli import text_input
 from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError
+from tests.processes import TIME_LIMIT
 from tests.saved_file import SAVES
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHyFIAuP3xYd8XrnNzGg6kBNy0qb5Yp0gMxw3WzZkC2v"
@@ -79,7 +80,10 @@ def test_a_key_without_a_host_is_named_by_its_line(tmp_path: Path) -> None:
 @pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be", "no last line end"])
 def test_lines_of_standard_input_are_what_was_typed(save: str) -> None:
     done = subprocess.run(
-        [sys.executable, "-c", TWO_LINES], input=SAVES[save](" alt grün \nneu\n"), capture_output=True, timeout=30
+        [sys.executable, "-c", TWO_LINES],
+        input=SAVES[save](" alt grün \nneu\n"),
+        capture_output=True,
+        timeout=TIME_LIMIT,
     )
     assert (done.stdout.decode().strip(), done.stderr) == (ascii([" alt grün ", "neu"]), b"")
 

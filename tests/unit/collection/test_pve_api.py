@@ -15,6 +15,7 @@ from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.certificate import Authority
 from tests.fakes.strict_python import be_strict
 from tests.house.tree import ROOT
+from tests.processes import TIME_LIMIT
 
 ROLES = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles"
 PASSWORD = "correct horse"
@@ -74,7 +75,7 @@ def test_the_role_reads_what_proves_every_node(lab: Lab, tmp_path: Path) -> None
     lab.upload_certificate("pve1", "pve1.example.org")
     tasks = yaml.safe_load((ROLES / "proxmox_access/tasks/main.yml").read_text())
     argv = [word.replace("/etc/pve", str(lab.home)) for word in tasks[0]["ansible.builtin.command"]["argv"]]
-    read = subprocess.run(argv, capture_output=True, check=True, timeout=60).stdout
+    read = subprocess.run(argv, capture_output=True, check=True, timeout=TIME_LIMIT).stdout
     assert read.count(b"BEGIN CERTIFICATE") == 3  # the cluster's CA and two of the node, without the public CA
     (tmp_path / "read").write_bytes(read)
     assert by_token(lab, tmp_path / "read").release() == lab.plan.version

@@ -7,6 +7,7 @@ import pytest
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.deb import Deb, build
 from nanny_ops.machine.run import run
+from tests.processes import TIME_LIMIT
 
 DEB = Deb(
     "nanny-x",
@@ -19,7 +20,7 @@ DEB = Deb(
 
 
 def ask(*argv: str) -> str:
-    done = run(["dpkg-deb", *argv], timeout=60)
+    done = run(["dpkg-deb", *argv], timeout=TIME_LIMIT)
     assert done.exit_code == 0
     return done.stdout.decode()
 

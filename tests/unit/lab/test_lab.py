@@ -14,6 +14,7 @@ from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.certificate import fingerprint
 from nanny_ops.machine.run import run
 from tests.lab_fixtures import simulated_lab
+from tests.processes import TIME_LIMIT
 
 __all__ = ["simulated_lab"]
 #: Python 3.13 does not take the lab's CA, as it does not take those of most clusters.
@@ -46,15 +47,15 @@ def test_a_guest_that_moves_answers_on_its_new_node_only(simulated_lab: Lab) -> 
     with pytest.raises(ResourceException):
         client(simulated_lab).nodes("pve1").lxc(104).config.get()
     old, new = (simulated_lab.nodes[index].bin_dir / "pct" for index in (0, 2))
-    assert run([str(old), "status", "104"], timeout=60).exit_code == 2
-    assert run([str(new), "status", "104"], timeout=60).stdout == b"status: running\n"
+    assert run([str(old), "status", "104"], timeout=TIME_LIMIT).exit_code == 2
+    assert run([str(new), "status", "104"], timeout=TIME_LIMIT).stdout == b"status: running\n"
 
 
 def test_power_is_the_same_for_pct_and_for_the_api(simulated_lab: Lab) -> None:
     current = client(simulated_lab).nodes("pve1").lxc(107).status.current
     simulated_lab.stop(107)
     assert current.get()["status"] == "stopped"
-    assert run([str(simulated_lab.nodes[0].bin_dir / "pct"), "start", "107"], timeout=60).exit_code == 0
+    assert run([str(simulated_lab.nodes[0].bin_dir / "pct"), "start", "107"], timeout=TIME_LIMIT).exit_code == 0
     assert current.get()["status"] == "running"
 
 

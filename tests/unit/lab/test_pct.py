@@ -12,6 +12,7 @@ import pytest
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 #: What needs the lab's process is compared in tests/integration/conformance.
@@ -44,7 +45,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 def pct(home: Path, *words: str, stdin: bytes | None = None) -> ProcessResult:
     argv = [sys.executable, "-I", "-m", "nanny_ops.lab.pct", str(home), "pve1", "nanny-test", *words]
-    return run(argv, timeout=30, stdin=stdin)
+    return run(argv, timeout=TIME_LIMIT, stdin=stdin)
 
 
 @pytest.mark.parametrize("recorded", RECORDED, ids=lambda recorded: " ".join(recorded["cmd"])[:60])

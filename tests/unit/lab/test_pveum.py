@@ -10,6 +10,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pveum import PVEUM, schema_lookup, written
 from nanny_ops.machine.run import ProcessResult, run
 from tests.lab_fixtures import simulated_lab
+from tests.processes import TIME_LIMIT
 
 __all__ = ["simulated_lab"]
 #: Python 3.13 does not take the lab's CA, as it does not take those of most clusters.
@@ -28,7 +29,7 @@ TABLE = """\
 
 
 def pveum(lab: Lab, *words: str) -> ProcessResult:
-    return run([str(lab.nodes[0].bin_dir / "pveum"), *words], timeout=30)
+    return run([str(lab.nodes[0].bin_dir / "pveum"), *words], timeout=TIME_LIMIT)
 
 
 def test_a_token_that_it_makes_reads_what_was_granted(simulated_lab: Lab) -> None:

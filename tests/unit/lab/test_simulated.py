@@ -13,6 +13,7 @@ from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import Package, SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 
@@ -28,7 +29,7 @@ def guest() -> Iterator[SimulatedGuest]:
 
 def stand_in(guest: SimulatedGuest, *words: str) -> ProcessResult:
     path = str(guest.directory / "bin")
-    return run([f"{path}/{words[0]}", *words[1:]], timeout=60, env={"PATH": path})
+    return run([f"{path}/{words[0]}", *words[1:]], timeout=TIME_LIMIT, env={"PATH": path})
 
 
 def test_it_says_that_it_is_simulated(guest: SimulatedGuest) -> None:
@@ -96,12 +97,12 @@ def test_the_shipped_script_runs_against_the_stand_ins(guest: SimulatedGuest, tm
     script = str(tmp_path / "apt.sh")
     Path(script).write_bytes(assembled("apt.sh"))
     path = {"PATH": str(guest.directory / "bin")}
-    dry = run(["sh", script, "--dry-run", "--exclude=nanny-demo-web"], timeout=60, env=path)
+    dry = run(["sh", script, "--dry-run", "--exclude=nanny-demo-web"], timeout=TIME_LIMIT, env=path)
     assert dry.exit_code == 0, dry.stderr
     planned = {entry["name"] for entry in json.loads(dry.stdout.splitlines()[-1])}
     assert planned == {"nanny-demo-conf", "nanny-demo-lib", "nanny-demo-tls"}
     assert all(package.installed != package.candidate for package in guest.packages())
-    applied = run(["sh", script, "--security-only"], timeout=60, env=path)
+    applied = run(["sh", script, "--security-only"], timeout=TIME_LIMIT, env=path)
     assert applied.exit_code == 0, applied.stderr
     assert [entry["name"] for entry in json.loads(applied.stdout.splitlines()[-1])] == ["nanny-demo-tls"]
     assert {p.name for p in guest.packages() if p.installed == p.candidate} == {"nanny-demo-tls"}

@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+from tests.processes import TIME_LIMIT
+
 PROGRAM = """
 import sys, threading
 from nanny_ops.machine.allocator import limit_heap
@@ -23,7 +25,9 @@ print(small, arenas)
 
 
 def heaps(word: str) -> tuple[str, int]:
-    done = subprocess.run([sys.executable, "-c", PROGRAM, word], capture_output=True, text=True, check=True, timeout=60)
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM, word], capture_output=True, text=True, check=True, timeout=TIME_LIMIT
+    )
     small, arenas = done.stdout.split()
     return small, int(arenas)
 

@@ -12,6 +12,7 @@ from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import ScriptJob
 from nanny_ops.protocol.operation import Outcome
+from tests.processes import TIME_LIMIT
 
 BODY = b"#!/bin/sh\n"
 SUM = hashlib.sha256(BODY).hexdigest()
@@ -55,5 +56,5 @@ def test_a_program_can_read_them_and_nobody_can_change_them() -> None:
             file.write(b"echo two\n")
         with pytest.raises(PermissionError):
             path.open("wb")
-        assert run(["/bin/sh", str(path)], timeout=60).stdout == b"one\n"
+        assert run(["/bin/sh", str(path)], timeout=TIME_LIMIT).stdout == b"one\n"
     assert not Path(path).exists()

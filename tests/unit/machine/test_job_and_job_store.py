@@ -25,6 +25,7 @@ from nanny_ops.machine.verbs import JobPhase, JobResult, ScriptJob
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
 from tests.job_contract import supervisors
+from tests.processes import TIME_LIMIT
 from tests.unit.machine.fake_pct import FakePct
 
 pytestmark = pytest.mark.process
@@ -120,7 +121,7 @@ def test_asked_many_times_it_begins_once(tmp_path):
     )
 
     def ask():
-        run([sys.executable, "-c", code, str(tmp_path / "jobs")], timeout=30, stdin=pickle.dumps(order))
+        run([sys.executable, "-c", code, str(tmp_path / "jobs")], timeout=TIME_LIMIT, stdin=pickle.dumps(order))
 
     callers = [threading.Thread(target=ask) for _ in range(3)]
     for caller in callers:
@@ -140,7 +141,9 @@ def test_the_agents_death_is_survived(tmp_path):
         "print(job.start(pathlib.Path(sys.argv[1]), pickle.load(sys.stdin.buffer)).phase, flush=True);"
         "import os, signal; os.kill(os.getpid(), signal.SIGKILL)"
     )
-    agent = run([sys.executable, "-c", code, str(tmp_path / "jobs")], timeout=30, stdin=pickle.dumps(make(body)))
+    agent = run(
+        [sys.executable, "-c", code, str(tmp_path / "jobs")], timeout=TIME_LIMIT, stdin=pickle.dumps(make(body))
+    )
     assert agent.exit_code == -signal.SIGKILL
     assert agent.stdout == b"running\n"
     assert jobs.get_state(tmp_path / "jobs", "op-1").phase is JobPhase.RUNNING
@@ -296,7 +299,7 @@ def test_settings_of_the_agent_do_not_reach_the_script(tmp_path):
     order = make(b"env\n" + LIST)
     environment = {"PATH": os.environ["PATH"], "NANNY_AGENT_PVE_TOKEN": "secret", "ANY": "thing"}
     argv = [sys.executable, "-c", code, str(tmp_path)]
-    assert run(argv, timeout=30, stdin=pickle.dumps(order), env=environment).exit_code == 0
+    assert run(argv, timeout=TIME_LIMIT, stdin=pickle.dumps(order), env=environment).exit_code == 0
     said = Path(wait_for(tmp_path, JobPhase.DONE).stdout_path).read_text()
     assert "DEBIAN_FRONTEND=noninteractive" in said
     assert "secret" not in said
@@ -366,10 +369,10 @@ def small_disk_free(folder: Path) -> int:
 def small_disk(tmp_path):
     folder = tmp_path / "disk"
     folder.mkdir()
-    mounted = run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", str(folder)], timeout=60)
+    mounted = run(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", str(folder)], timeout=TIME_LIMIT)
     assert mounted.exit_code == 0, mounted.stderr
     yield folder
-    run(["umount", "-l", str(folder)], timeout=60)
+    run(["umount", "-l", str(folder)], timeout=TIME_LIMIT)
 
 
 def test_the_scripts_of_hooks_come_back_with_their_order(tmp_path):

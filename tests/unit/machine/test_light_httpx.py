@@ -5,9 +5,11 @@ import sys
 
 import pytest
 
+from tests.processes import TIME_LIMIT
+
 
 @pytest.mark.parametrize("module", ["nanny_ops.agent.client", "nanny_ops.client"])
 def test_it_brings_no_command(module: str) -> None:
     code = f"import sys, {module}; print(*({{'click', 'rich', 'pygments'}} & set(sys.modules)))"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=TIME_LIMIT, check=True)
     assert done.stdout.strip() == ""

@@ -27,6 +27,7 @@ from nanny_ops.machine.verbs import (
     VerifySignature,
 )
 from nanny_ops.protocol.inventory import UNNAMED
+from tests.processes import TIME_LIMIT
 from tests.steps import step
 
 pytestmark = pytest.mark.process
@@ -84,7 +85,7 @@ def test_importing_it_stays_light():
         "import nanny_ops.machine.perform, sys; print(open('/proc/self/status').read().split('VmRSS:')[1].split()[0]);"
         "print(*{name.partition('.')[0] for name in sys.modules})"
     )
-    size, modules = run([sys.executable, "-c", code], timeout=30).stdout.decode().splitlines()
+    size, modules = run([sys.executable, "-c", code], timeout=TIME_LIMIT).stdout.decode().splitlines()
     assert int(size) < 40 * 1024, "KiB resident"
     heavy = {"fastapi", "starlette", "uvicorn", "sqlalchemy", "pydantic", "structlog", "cryptography", "asyncio"}
     assert not heavy & set(modules.split())

@@ -15,6 +15,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 
@@ -149,7 +150,7 @@ def test_an_older_systemd_is_given_the_options_that_it_knows(
     stand_in.chmod(0o755)
     (tmp_path / "job").mkdir()
     text = BEGIN.replace("/run/systemd/system", str(tmp_path))
-    done = run(["sh", "-c", text, "sh", str(tmp_path / "job"), "SUPERVISE", "30", "true"], timeout=30)
+    done = run(["sh", "-c", text, "sh", str(tmp_path / "job"), "SUPERVISE", "30", "true"], timeout=TIME_LIMIT)
     assert (done.exit_code, done.stderr) == (0, b""), version
     asked = (tmp_path / "asked").read_text().splitlines()
     assert asked == [*given, "--unit=job", "--", "sh", "-c", "SUPERVISE", str(tmp_path / "job"), "30", "true"]

@@ -11,6 +11,7 @@ import pytest
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import _Child, run, run_to_files, session_members
 from nanny_ops.protocol.progress import TRUNCATION_MARK
+from tests.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 
@@ -32,28 +33,28 @@ def wait_until(condition, seconds: float = 60) -> bool:
 
 
 def test_streams_and_exit_code_stay_apart():
-    done = run(["sh", "-c", "printf out; printf err >&2; exit 42"], timeout=60)
+    done = run(["sh", "-c", "printf out; printf err >&2; exit 42"], timeout=TIME_LIMIT)
     assert (done.exit_code, done.stdout, done.stderr) == (42, b"out", b"err")
     assert not done.timed_out
     assert not done.stdout_truncated
 
 
 def test_a_signal_is_a_negative_code():
-    assert run(["sh", "-c", "kill -9 $$"], timeout=60).exit_code == -signal.SIGKILL
+    assert run(["sh", "-c", "kill -9 $$"], timeout=TIME_LIMIT).exit_code == -signal.SIGKILL
 
 
 def test_stdin_is_dev_null_unless_given():
-    assert run(["cat"], timeout=60).stdout == b""
+    assert run(["cat"], timeout=TIME_LIMIT).stdout == b""
     big = b"x" * 3_000_000
-    assert run(["wc", "-c"], timeout=60, stdin=big).stdout.strip() == b"3000000"
+    assert run(["wc", "-c"], timeout=TIME_LIMIT, stdin=big).stdout.strip() == b"3000000"
 
 
 def test_a_program_that_does_not_read_its_input_is_no_error():
-    assert run(["true"], timeout=60, stdin=b"x" * 3_000_000).exit_code == 0
+    assert run(["true"], timeout=TIME_LIMIT, stdin=b"x" * 3_000_000).exit_code == 0
 
 
 def test_output_beyond_the_cap_is_thrown_away_and_flagged():
-    done = run(["sh", "-c", "head -c 5000000 /dev/zero; echo end >&2"], timeout=60, cap=1000)
+    done = run(["sh", "-c", "head -c 5000000 /dev/zero; echo end >&2"], timeout=TIME_LIMIT, cap=1000)
     assert len(done.stdout) == 1000
     assert done.stdout_truncated
     assert not done.stderr_truncated
@@ -61,7 +62,7 @@ def test_output_beyond_the_cap_is_thrown_away_and_flagged():
 
 
 def test_output_of_exactly_the_cap_is_whole():
-    assert not run(["printf", "12345"], timeout=60, cap=5).stdout_truncated
+    assert not run(["printf", "12345"], timeout=TIME_LIMIT, cap=5).stdout_truncated
 
 
 def test_a_missing_program_is_named():
@@ -70,11 +71,11 @@ def test_a_missing_program_is_named():
 
 
 def test_arguments_are_never_expanded():
-    assert run(["printf", "%s", "$HOME; *"], timeout=60).stdout == b"$HOME; *"
+    assert run(["printf", "%s", "$HOME; *"], timeout=TIME_LIMIT).stdout == b"$HOME; *"
 
 
 def test_environment_and_directory(tmp_path):
-    done = run(["/bin/sh", "-c", 'printf %s "$A$(pwd)"'], timeout=60, env={"A": "1"}, cwd=str(tmp_path))
+    done = run(["/bin/sh", "-c", 'printf %s "$A$(pwd)"'], timeout=TIME_LIMIT, env={"A": "1"}, cwd=str(tmp_path))
     assert done.stdout == f"1{tmp_path}".encode()
 
 
@@ -137,7 +138,7 @@ def test_a_program_that_closes_its_pipes_is_still_waited_for():
 def test_nothing_is_left_open():
     before = len(list(Path("/proc/self/fd").iterdir()))
     for _ in range(5):
-        run(["true"], timeout=60, stdin=b"x")
+        run(["true"], timeout=TIME_LIMIT, stdin=b"x")
     assert len(list(Path("/proc/self/fd").iterdir())) == before
 
 

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from nanny_ops.machine.run import run
 from nanny_ops.machine.shebang import Interpreter, parse
+from tests.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize(
@@ -76,7 +77,7 @@ def test_the_kernel_agrees(tmp_path_factory, argument):
     script.chmod(stat.S_IRWXU)
     found = parse(script.read_bytes())
     assert found is not None
-    by_kernel = run([str(script)], timeout=60).stdout
-    by_us = run([*found.argv, str(script)], timeout=60).stdout
+    by_kernel = run([str(script)], timeout=TIME_LIMIT).stdout
+    by_us = run([*found.argv, str(script)], timeout=TIME_LIMIT).stdout
     assert by_us == by_kernel
     assert os.fsencode(str(script)) in by_kernel

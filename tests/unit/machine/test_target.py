@@ -11,6 +11,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.shebang import parse
 from nanny_ops.machine.target import PCT_TIMEOUT, Call, Host, Lxc, choose, folder
 from nanny_ops.protocol.operation import Outcome
+from tests.processes import TIME_LIMIT
 from tests.unit.machine.fake_pct import FakePct
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "pct"
@@ -85,7 +86,7 @@ def test_lxc_brings_verifies_runs_and_removes(tmp_path, pct):
     assert target.stage(call) is None
     place = Path(folder(call.job_id))
     assert place.stat().st_mode & 0o777 == 0o700
-    done = run(target.argv(call), timeout=60, env=target.environment())
+    done = run(target.argv(call), timeout=TIME_LIMIT, env=target.environment())
     assert done.stdout == b"--dry-run --only=a b C.UTF-8 noninteractive\nclean\n"
     assert done.exit_code == 3
     target.unstage(call)
@@ -237,7 +238,7 @@ def test_nothing_of_the_agents_environment_reaches_a_container(tmp_path, pct):
     environ = {**pct.environ, "HTTPS_PROXY": "http://user:hunter2@proxy", "AWS_SECRET": "hunter2"}
     target = choose(101, environ)
     target.stage(make_call(tmp_path))
-    run(target.argv(make_call(tmp_path)), timeout=60, env=target.environment())
+    run(target.argv(make_call(tmp_path)), timeout=TIME_LIMIT, env=target.environment())
     target.unstage(make_call(tmp_path))
     seen = (tmp_path / "seen").read_text()
     assert "hunter2" not in seen

@@ -9,6 +9,7 @@ from nanny_ops.machine import trial
 from nanny_ops.machine.update_verbs import SwitchUpdate, UpdatePhase
 from nanny_ops.machine.versions import Versions
 from tests.fakes.versions import make_prefix, make_version
+from tests.processes import TIME_LIMIT
 
 ORDER = SwitchUpdate(order_id="update-1", claim="c", sha256="0" * 64)
 
@@ -26,7 +27,7 @@ def versions(tmp_path: Path) -> Versions:
 def start(versions: Versions, *words: str) -> str:
     """Start as systemd or the agent does; return which version was started, where words are given."""
     argv = [str(versions.prefix / trial.START), *words]
-    subprocess.run(argv, check=True, timeout=60, capture_output=True)
+    subprocess.run(argv, check=True, timeout=TIME_LIMIT, capture_output=True)
     return (versions.prefix / "started").read_text().splitlines()[-1] if words else ""
 
 

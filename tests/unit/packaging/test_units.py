@@ -12,6 +12,7 @@ from nanny_ops.control.settings_loader import CREDENTIALS
 from nanny_ops.helper.settings import SETTINGS as HELPER_SETTINGS
 from nanny_ops.machine.run import run
 from tests.house.tree import ROOT
+from tests.processes import TIME_LIMIT
 
 UNITS = ROOT / "packaging/systemd"
 CONTROL = ROOT / "packaging/control/systemd"
@@ -21,7 +22,7 @@ def analyze(*argv: str) -> str:
     if shutil.which("systemd-analyze") is None:
         reason = "Install systemd: nothing else measures units."
         pytest.fail(reason) if os.environ.get("CI") == "true" else pytest.skip(reason)
-    done = run(["systemd-analyze", *argv], timeout=60, env={**os.environ, "LC_ALL": "C"})
+    done = run(["systemd-analyze", *argv], timeout=TIME_LIMIT, env={**os.environ, "LC_ALL": "C"})
     return (done.stdout + done.stderr).decode()
 
 

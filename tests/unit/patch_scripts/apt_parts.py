@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
+from tests.processes import TIME_LIMIT
 
 #: Debian's is mawk; a minimal system has busybox's, an administrator may have installed gawk.
 AWKS = [name for name in ("mawk", "gawk", "busybox") if shutil.which(name)]
@@ -24,6 +25,6 @@ def awk(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 def call(awk: Path, parts: tuple[str, ...], text: str, work: Path) -> list[str]:
     """Run shell text after some parts were read, with ``$work`` set; return the lines that it prints."""
     read = "".join(f'. "{FOLDER}/{part}.sh"\n' for part in parts)
-    done = run(["sh", "-c", f"work={work}\n{read}{text}"], timeout=60, env={"PATH": f"{awk}:/usr/bin:/bin"})
+    done = run(["sh", "-c", f"work={work}\n{read}{text}"], timeout=TIME_LIMIT, env={"PATH": f"{awk}:/usr/bin:/bin"})
     assert done.exit_code == 0, done.stderr.decode()
     return done.stdout.decode().splitlines()

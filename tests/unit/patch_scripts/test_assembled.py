@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts import assembled as module
 from nanny_ops.patch_scripts.assembled import FOLDER, LINE, assembled, scripts
+from tests.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize("script", scripts())
@@ -26,7 +27,7 @@ def test_every_shell_can_read_every_script(script, shell, tmp_path):
     (tmp_path / script).write_bytes(assembled(script))
     argv = [program, "ash"] if shell == "busybox" else [program]
     for words in (["-n", str(tmp_path / script)], [str(tmp_path / script), "--no-such-option"]):
-        done = run([*argv, *words], timeout=60)
+        done = run([*argv, *words], timeout=TIME_LIMIT)
         assert done.exit_code == (0 if words[0] == "-n" else 2), done.stderr
     assert (done.stdout, done.stderr[: len(script) + 2]) == (b"[]\n", f"{script}: ".encode())
 

@@ -11,6 +11,7 @@ from release.package import COMMANDS, NOT_FOR_AGENTS, PLACES, SCRIPTS, UNITS, de
 from release.product import FOLDERS
 from release.source import ROOT
 from release.wheelhouse import PACKAGING
+from tests.processes import TIME_LIMIT
 
 SERVICE = (PACKAGING / "systemd/nanny-agent.service").read_text()
 
@@ -54,8 +55,8 @@ def test_every_file_of_the_folders_is_packed() -> None:
 def test_maintainer_scripts_stop_at_the_first_error(script: str) -> None:
     file = PACKAGING / "debian" / script
     assert file.read_text().startswith("#!/bin/sh\nset -e\n")
-    assert subprocess.run(["sh", "-n", file], check=False, timeout=60).returncode == 0
-    assert subprocess.run([file, "surprise"], check=False, timeout=60, capture_output=True).returncode == 1
+    assert subprocess.run(["sh", "-n", file], check=False, timeout=TIME_LIMIT).returncode == 0
+    assert subprocess.run([file, "surprise"], check=False, timeout=TIME_LIMIT, capture_output=True).returncode == 1
 
 
 def test_the_agent_imports_nothing_that_is_left_out() -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult, write_plain_copies
 from nanny_ops.protocol.playbook_run import RunOutcome
+from tests.processes import TIME_LIMIT
 from tests.saved_file import SAVES
 
 ORDER = Order(run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2)
@@ -70,11 +71,11 @@ def test_a_home_has_one_name_and_one_conductor(tmp_path: Path) -> None:
 @pytest.mark.parametrize("save", ["notepad", "utf-16", "no last line end", "windows"])
 def test_ssh_reads_a_key_however_it_was_saved(tmp_path: Path, save: str) -> None:
     key = tmp_path / "id"
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=30)
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=TIME_LIMIT)
     key.write_bytes(SAVES[save](key.read_text()))
     copied = Path(write_plain_copies({"ssh_key_file": str(key)}, tmp_path)["ssh_key_file"])
     assert stat.S_IMODE(copied.stat().st_mode) == 0o600
-    shown = subprocess.run(["ssh-keygen", "-y", "-f", copied], check=True, capture_output=True, timeout=30)
+    shown = subprocess.run(["ssh-keygen", "-y", "-f", copied], check=True, capture_output=True, timeout=TIME_LIMIT)
     assert shown.stdout.split()[:2] == (tmp_path / "id.pub").read_bytes().split()[:2]
 
 

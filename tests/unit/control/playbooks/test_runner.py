@@ -12,6 +12,7 @@ from nanny_ops.control.playbooks import runner
 from nanny_ops.control.playbooks.folder import Order
 from nanny_ops.control.playbooks.runner_events import RunRecorder
 from nanny_ops.protocol.playbook_run import RunOutcome
+from tests.processes import TIME_LIMIT
 
 ORDER = Order(
     run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2, ssh_key_file="/etc/key"
@@ -82,7 +83,7 @@ def test_ssh_offers_a_teams_key_alone(tmp_path: Path) -> None:
 def effective(arguments: str) -> dict[str, list[str]]:
     """Return the settings with which ssh would connect, given what Ansible splits as a shell does."""
     argv = ["ssh", "-G", "-F", "none", *shlex.split(arguments), "192.0.2.1"]
-    said = subprocess.run(argv, check=True, capture_output=True, text=True, timeout=30).stdout
+    said = subprocess.run(argv, check=True, capture_output=True, text=True, timeout=TIME_LIMIT).stdout
     found: dict[str, list[str]] = {}
     for name, _, value in (line.partition(" ") for line in said.splitlines()):
         found.setdefault(name, []).append(value)

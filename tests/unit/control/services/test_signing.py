@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.control.services.signing import FILE, is_genuine, load_signer
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.signature import decode, key_id
+from tests.processes import TIME_LIMIT
 
 
 def test_the_key_is_made_once_and_is_nobody_elses(tmp_path: Path) -> None:
@@ -40,6 +41,6 @@ def test_a_damaged_key_is_said_and_never_replaced(tmp_path: Path, content: str) 
 
 def test_a_key_of_another_kind_is_refused(tmp_path: Path) -> None:
     make = ["openssl", "genpkey", "-algorithm", "X25519", "-out", tmp_path / FILE]
-    subprocess.run(make, check=True, timeout=60, capture_output=True)
+    subprocess.run(make, check=True, timeout=TIME_LIMIT, capture_output=True)
     with pytest.raises(SettingsError, match="not an Ed25519"):
         load_signer(tmp_path)

@@ -12,6 +12,7 @@ from nanny_ops.control.store import team as store
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.errors import Conflict, NotConfigured
 from nanny_ops.protocol.team import TeamKey
+from tests.processes import TIME_LIMIT
 
 UNSET = Settings()
 
@@ -29,7 +30,9 @@ def site(database: Database) -> Database:
 
 
 def keygen(*arguments: str | Path) -> str:
-    return subprocess.run(["ssh-keygen", *arguments], check=True, capture_output=True, text=True, timeout=30).stdout
+    return subprocess.run(
+        ["ssh-keygen", *arguments], check=True, capture_output=True, text=True, timeout=TIME_LIMIT
+    ).stdout
 
 
 def test_a_run_gets_the_key_that_is_shown(site: Database, now: datetime, tmp_path: Path) -> None:

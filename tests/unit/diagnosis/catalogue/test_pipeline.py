@@ -2,12 +2,13 @@
 
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.machine.run import run
+from tests.processes import TIME_LIMIT
 from tests.steps import NODE
 
 
 def test_bash_reads_the_canonical_line_as_the_same_words() -> None:
     pipeline = parse(r"""ls '/none/$(echo a); b'* /none/\`c\`? "/none/d'e" '/none/{f,g}'*""", NODE)
-    printed = run(["bash", "-c", f"printf '%s\\n' {pipeline.to_shell()}"], timeout=30).stdout
+    printed = run(["bash", "-c", f"printf '%s\\n' {pipeline.to_shell()}"], timeout=TIME_LIMIT).stdout
     assert printed.decode().splitlines() == pipeline.stages[0].argv
 
 

@@ -12,6 +12,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.target import Lxc
 from nanny_ops.protocol.operation import Outcome
+from tests.processes import TIME_LIMIT
 from tests.unit.machine.procedure.stage import Play, ended
 
 BLOCKS = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/a 8154588 2100000 5618776 28% /\n"
@@ -87,7 +88,7 @@ def test_a_real_shell_answers_all_in_one_go(tmp_path: Path) -> None:
 
     def here(argv: Sequence[str]) -> ProcessResult:
         calls.append(argv)
-        return run(argv, timeout=30)
+        return run(argv, timeout=TIME_LIMIT)
 
     play.target.one = here  # type: ignore[method-assign]
     with suppress(StepFailed):  # the machine of the test may have little room
