@@ -21,7 +21,7 @@ from tests.memory_disk import in_memory
 from tests.spec.plugin import pytest_collection_modifyitems, pytest_configure, pytest_runtest_makereport
 
 __all__ = ["pytest_collection_modifyitems", "pytest_configure", "pytest_runtest_makereport"]
-pytest_plugins = ["tests.tiers"]
+pytest_plugins = ["tests.tiers", "tests.last_failed"]
 
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None)

@@ -22,7 +22,7 @@ LONGEST = (
     "tests/machines/test_getting_started.py",
     "tests/machines/test_package.py",
 )
-#: Modules that mostly wait; side by side they would leave the cores idle, so they run while the unit tests do.
+#: Modules that mostly wait; side by side they would leave the cores idle, so they run early, beside busy ones.
 WAITING = (
     "tests/e2e/test_faults.py",
     "tests/e2e/test_fleet_facts.py",
