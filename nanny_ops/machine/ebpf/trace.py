@@ -26,6 +26,8 @@ CPU_LIMIT = 5.0
 STARTUP_SECONDS = 45
 #: Bytes of printed events after which a trace is stopped.
 OUTPUT_LIMIT = 1024 * 1024
+#: Seconds that a tracer gets to read the events in its buffers before it is stopped on request or after the duration.
+DRAIN_SECONDS = 5
 _ENVIRONMENT = {"PATH": tracer.PATH, "LC_ALL": "C"}
 _BPF_SYSCALL = {"x86_64": 321, "aarch64": 280}
 _BPF_ENABLE_STATS = 32
@@ -92,6 +94,7 @@ class _Monitor:
     cpu_at_attach: float = 0
     cpu_seconds: float = 0
     stop_reason: str = ""
+    signal_at: float | None = None
 
     @property
     def cpu_percent(self) -> float:
@@ -116,9 +119,19 @@ class _Monitor:
         elif not self.stop_reason:
             self.seconds = duration
         if self.stop_reason or self.seconds >= duration:
+            self._stop(process, output)
+        return False
+
+    def _stop(self, process: Path, output: Path) -> None:
+        """Signal the tracer once it waits for events: bpftrace 0.17 drops the lines that it has not read by then."""
+        now = time.monotonic()
+        if self._exceeded(output) or _is_sleeping(process):
+            self.signal_at = now
+        elif self.signal_at is None:
+            self.signal_at = now + DRAIN_SECONDS
+        if now >= self.signal_at:
             # Repeated, because bpftrace 0.17 misses a signal that arrives while it handles events.
             signal_session(self.pid, signal.SIGTERM)
-        return False
 
     def _exceeded(self, output: Path) -> str:
         if self.cpu_percent > self.cpu_limit:
@@ -126,6 +139,18 @@ class _Monitor:
         if output.stat().st_size > OUTPUT_LIMIT:
             return "Stopped early: the program printed too much. Count events in a map instead."
         return ""
+
+
+def _is_sleeping(process: Path) -> bool:
+    try:
+        return _stat(process)[0] == "S"
+    except OSError:
+        return False
+
+
+def _stat(process: Path) -> list[str]:
+    """Return the fields of ``/proc/PID/stat`` from the state on; the name before it may hold spaces."""
+    return (process / "stat").read_text().rpartition(")")[2].split()
 
 
 def _run(backend: str, program: TraceProgram, container: Namespaces | None, monitor: _Monitor) -> TraceResult:
@@ -197,7 +222,7 @@ def cpu_seconds(process: Path) -> float:
     seconds = 0.0
     programs = {}
     with contextlib.suppress(OSError):
-        user, system = (process / "stat").read_text().rpartition(")")[2].split()[11:13]
+        user, system = _stat(process)[11:13]
         seconds = (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
         for descriptor in (process / "fdinfo").iterdir():
             fields = dict(re.findall(r"(\w+):\s+(\d+)", descriptor.read_text()))

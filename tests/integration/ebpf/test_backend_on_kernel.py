@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from nanny_ops.machine import tracer
@@ -157,6 +158,34 @@ def test_script_of_a_model(containers: Pair) -> None:
     assert result.event_count == 2 * count
     assert row(result, line="/no/such/folder")["count"] == row(result, map="@errors", key="workload")["value"] == count
     assert sum(row["count"] for row in result.rows if row.get("map") == "@us") == count
+
+
+def starve(pid: int, stack: contextlib.ExitStack) -> None:
+    """Keep a process off the CPU for half a second. SIGSTOP would not do: it interrupts the process's system call."""
+    core = {(min(os.sched_getaffinity(0)) + 1) % psutil.cpu_count()}
+    spin = "import time\nprint(flush=True)\nend = time.monotonic() + 0.5\nwhile time.monotonic() < end: pass"
+    spinner = stack.enter_context(subprocess.Popen([sys.executable, "-ISc", spin], stdout=subprocess.PIPE))
+    os.sched_setaffinity(pid, core)
+    os.sched_setaffinity(spinner.pid, core)
+    with contextlib.suppress(PermissionError):  # a control group without real-time budget: the two share the core
+        os.sched_setscheduler(spinner.pid, os.SCHED_FIFO, os.sched_param(1))
+    spinner.stdout.readline()
+
+
+def test_a_stopped_trace_keeps_the_lines_that_the_tracer_had_not_read(containers: Pair) -> None:
+    counts = []
+
+    def work() -> bool:
+        [bpftrace] = [child for child in psutil.Process().children() if child.name() == "bpftrace"]
+        starve(bpftrace.pid, stack)
+        counts.append(containers[0].run("failed_syscalls"))
+        return True
+
+    script = 'tracepoint:syscalls:sys_enter_chdir { printf("%s\\n", str(args.filename)) }'
+    request = TraceRequest(name="test", target=script, duration=60)
+    with contextlib.ExitStack() as stack:
+        result = run_trace(request, init_pid=containers[0].pid, cpu_limit=100, stopping=work)
+    assert (result.rows, result.partial) == ([{"line": "/no/such/folder", "count": counts[0]}], "Stopped on request.")
 
 
 def test_cpu_limit_stops_a_trace(containers: Pair) -> None:
