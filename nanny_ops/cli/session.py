@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.cli import private_file
-from nanny_ops.client.response import decode
+from nanny_ops.client.response import decode_object
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.light_httpx import httpx
 
@@ -99,7 +99,7 @@ class Renewal(httpx.Auth):
             response.read()
             if not response.is_success:
                 return False
-            reported = decode(response)
+            reported = decode_object(response, "access_token", "refresh_token")
             self._credential = replace(kept, token=reported["access_token"], refresh_token=reported["refresh_token"])
             with contextlib.suppress(OSError):  # a folder that cannot be written: the session continues anyway
                 write_login(self._path, self._credential)

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import IO, Any, TypeVar
 from urllib.parse import quote
 
-from nanny_ops.client.response import decode, record
+from nanny_ops.client.response import decode, decode_list, decode_object, record
 from nanny_ops.errors import NotFound
 from nanny_ops.machine.light_httpx import httpx
 
@@ -36,13 +36,19 @@ class Calls(ABC):
     def _record(self, kind: type[T], values: Any) -> T:
         return record(kind, values)
 
+    def _records(self, kind: type[T], path: str) -> list[T]:
+        """Return the records of a list that has no pages."""
+        return [record(kind, row) for row in decode_list(self._send("GET", path, repeatable=True))]
+
     def _json(self, answer: httpx.Response) -> Any:
         return decode(answer)
 
-    def _object(self, method: str, path: str) -> dict[str, Any]:
-        """Send an idempotent request and return the response's JSON object."""
-        body: dict[str, Any] = decode(self._send(method, path, repeatable=True))
-        return body
+    def _fields(self, answer: httpx.Response, *needed: str) -> dict[str, Any]:
+        return decode_object(answer, *needed)
+
+    def _object(self, method: str, path: str, *needed: str) -> dict[str, Any]:
+        """Send an idempotent request and return the response's JSON object, which has the needed fields."""
+        return decode_object(self._send(method, path, repeatable=True), *needed)
 
 
 def segment(text: str) -> str:

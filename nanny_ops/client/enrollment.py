@@ -10,8 +10,7 @@ class EnrollmentCalls(Calls):
 
     def me(self) -> dict[str, Any]:
         """Show the token's account. Raises Unauthorized."""
-        body: dict[str, Any] = self._json(self._send("GET", "/api/auth/me", repeatable=True))
-        return body
+        return self._object("GET", "/api/auth/me", "email")
 
     def logout(self) -> None:
         """End the session to which the token belongs. Raises Unauthorized."""
@@ -19,10 +18,7 @@ class EnrollmentCalls(Calls):
 
     def waiting(self, code: str) -> dict[str, Any]:
         """Show the details of the machine that requested this code. Raises NotFound, Conflict, Forbidden."""
-        body: dict[str, Any] = self._json(
-            self._send("GET", "/api/auth/device", query={"user_code": code}, repeatable=True)
-        )
-        return body
+        return self._fields(self._send("GET", "/api/auth/device", query={"user_code": code}, repeatable=True))
 
     def decide(self, code: str, *, allow: bool, team: str = "") -> None:
         """Approve or deny the machine with this code. Raises NotFound, Conflict, Forbidden."""

@@ -36,8 +36,7 @@ class FleetCalls(Calls):
         requested = {"resolution": resolution, "since": since, "until": until}
         query = {name: value for name, value in requested.items() if value}
         path = f"/api/proxmox/{noun}/{segment(key)}/history"
-        answer: dict[str, Any] = self._json(self._send("GET", path, query=query, repeatable=True))
-        return answer
+        return self._fields(self._send("GET", path, query=query, repeatable=True))
 
     def fleet_events(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List what has happened in the fleet, newest first; filters are kind, about and after (a seq)."""

@@ -138,7 +138,7 @@ class Client(
             answer = self._send("POST", "/api/auth/login", body={"email": email, "password": password})
         except Unauthorized as error:
             raise LoginFailed(error.message) from error
-        body: dict[str, Any] = decode(answer)
+        body = self._fields(answer, "access_token")
         self._http.headers["Authorization"] = f"Bearer {body['access_token']}"
         return body["access_token"], body.get("refresh_token", "")
 
@@ -167,7 +167,7 @@ class Client(
                 yield from page[:limit]
                 return
             if not isinstance(page, dict) or "items" not in page:
-                raise SettingsError(f"{path} is not the address of a list.")
+                raise SettingsError(f"{self.url}{path} is not the address of a list.")
             yield from page["items"]
             offset += len(page["items"])
             if not page["items"] or offset >= page["total"]:

@@ -28,8 +28,7 @@ class PlaybookCalls(Calls):
 
     def playbook(self, name: str) -> dict[str, Any]:
         """Show a playbook with its parameters. Raises NotFound."""
-        body: dict[str, Any] = self._json(self._send("GET", f"/api/playbooks/{segment(name)}", repeatable=True))
-        return body
+        return self._object("GET", f"/api/playbooks/{segment(name)}")
 
     def run_playbook(self, order: Mapping[str, Any]) -> wire_run.PlaybookRun:
         """Order a run; fields as in PlaybookRunRequest. Raises ValidationFailed, Forbidden, NotFound, Conflict."""
@@ -64,7 +63,8 @@ class PlaybookCalls(Calls):
         """Return a run's next events after a ``seq``, oldest first; empty if there are no more."""
         query = {"after": str(after), "limit": str(EVENTS)}
         path = f"/api/playbook-runs/{segment(run_id)}/events"
-        body: list[dict[str, Any]] = self._json(self._send("GET", path, query=query, repeatable=True))["items"]
+        answer = self._send("GET", path, query=query, repeatable=True)
+        body: list[dict[str, Any]] = self._fields(answer, "items")["items"]
         return body
 
     def playbook_output(self, run_id: str, offset: int = 0) -> bytes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import typing
-from dataclasses import fields, is_dataclass
+from dataclasses import MISSING, fields, is_dataclass
 from functools import cache
 from types import UnionType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -26,6 +26,26 @@ def decode(answer: httpx.Response) -> Any:
         raise Unavailable(f"{answer.url} did not answer with JSON; is this the control plane's address?") from error
 
 
+def decode_object(answer: httpx.Response, *needed: str) -> dict[str, Any]:
+    """Return the JSON object of an answer. Raises Unavailable for other JSON, or if a needed field is missing."""
+    body = decode(answer)
+    if not isinstance(body, dict) or not body.keys() >= set(needed):
+        raise _unexpected(answer)
+    return body
+
+
+def decode_list(answer: httpx.Response) -> list[Any]:
+    """Return the JSON array of an answer. Raises Unavailable for other JSON."""
+    body = decode(answer)
+    if not isinstance(body, list):
+        raise _unexpected(answer)
+    return body
+
+
+def _unexpected(answer: httpx.Response) -> Unavailable:
+    return Unavailable(f"{answer.url} answered with unexpected JSON; is this the control plane's address?")
+
+
 def record(kind: type[T], values: Any) -> T:
     """Return a wire record; fields that this release does not know are left out.
 
@@ -33,7 +53,10 @@ def record(kind: type[T], values: Any) -> T:
     """
     try:
         return msgspec.convert(values, kind)
-    except msgspec.ValidationError:  # a newer control plane may send values that this release does not know
+    except msgspec.ValidationError as error:
+        if is_dataclass(kind) and not isinstance(values, dict):
+            raise Unavailable("The response is not a JSON object; is this the control plane's address?") from error
+        # A newer control plane may send values that this release does not know.
         return cast("T", _build(kind, values))
 
 
@@ -48,7 +71,8 @@ def _build(kind: Any, value: Any) -> Any:
             return cast("type", kind)(**known)
         except TypeError as error:
             raise Unavailable(
-                f"The control plane runs another release: its response lacks a field ({error})."
+                f"The response lacks {_missing(kind, known)}: the control plane runs another release, "
+                "or this is not its address."
             ) from error
     inner = typing.get_args(kind)
     origin = typing.get_origin(kind)
@@ -61,6 +85,12 @@ def _build(kind: Any, value: Any) -> Any:
     if origin is dict and isinstance(value, dict):
         return {name: _build(inner[1], item) for name, item in value.items()}
     return value
+
+
+def _missing(kind: Any, known: dict[str, Any]) -> str:
+    needed = (field.name for field in fields(kind) if field.default is field.default_factory is MISSING)
+    missing = [name for name in needed if name not in known]
+    return f"the field {missing[0]}" if len(missing) == 1 else f"{len(missing)} fields"
 
 
 @cache

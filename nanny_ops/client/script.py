@@ -41,15 +41,12 @@ class ScriptCalls(Calls):
         """Add a signature and return the names of all keys that have signed. Raises NotFound, ValidationFailed."""
         path = f"/api/scripts/{segment(script_id)}/signatures"
         body = {"key_id": key_id, "signature": signature}
-        return [
-            signature["key_id"]
-            for signature in self._json(self._send("POST", path, body=body, repeatable=True))["signatures"]
-        ]
+        signed = self._fields(self._send("POST", path, body=body, repeatable=True), "signatures")
+        return [signature["key_id"] for signature in signed["signatures"]]
 
     def signing_keys(self) -> list[wire_signature.SigningKeyEntry]:
         """List the keys that may sign scripts, oldest first."""
-        rows = self._json(self._send("GET", "/api/signing-keys", repeatable=True))
-        return [self._record(wire_signature.SigningKeyEntry, row) for row in rows]
+        return self._records(wire_signature.SigningKeyEntry, "/api/signing-keys")
 
     def add_signing_key(self, public_key: str, name: str, team_id: str = "") -> wire_signature.SigningKeyEntry:
         """Add a public key. Raises ValidationFailed, Forbidden, Conflict."""

@@ -21,7 +21,7 @@ class SupplyCalls(Calls):
 
     def supply_options(self) -> list[wire.SupplyOption]:
         """List the first 1,000 options, the maximum of a team."""
-        return [self._record(wire.SupplyOption, row) for row in self._json(self._send("GET", PATH, repeatable=True))]
+        return self._records(wire.SupplyOption, PATH)
 
     def add_supply_option(self, option: Mapping[str, Any]) -> wire.SupplyOption:
         """Add an option; fields as in SupplyRequest."""

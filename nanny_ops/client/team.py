@@ -63,5 +63,4 @@ class TeamCalls(Calls):
 
     def _team(self, method: str, team: str, rest: str = "", body: dict[str, str] | None = None) -> dict[str, Any]:
         path = f"/api/teams/{segment(team)}{rest}"
-        answer: dict[str, Any] = self._json(self._send(method, path, body=body, repeatable=True))
-        return answer
+        return self._fields(self._send(method, path, body=body, repeatable=True))

@@ -59,7 +59,7 @@ class ThreadCalls(Calls):
         items: list[T] = []
         for offset in range(0, limit, PAGE):
             query = {**filters, "envelope": "true", "limit": str(min(PAGE, limit - offset)), "offset": str(offset)}
-            page = self._json(self._send("GET", path, query=query, repeatable=True))
+            page = self._fields(self._send("GET", path, query=query, repeatable=True), "data", "pagination")
             items += [self._record(kind, row) for row in page["data"]]
             if not page["pagination"]["has_more"]:
                 break

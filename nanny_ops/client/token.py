@@ -15,8 +15,7 @@ class TokenCalls(Calls):
 
     def add_token(self, noun: TokenNoun, body: Mapping[str, Any]) -> dict[str, Any]:
         """Create a token; its secret is returned only this once. Raises ValidationFailed, Forbidden, NotFound."""
-        result: dict[str, Any] = self._json(self._send("POST", f"/api/{noun}", body=dict(body)))
-        return result
+        return self._fields(self._send("POST", f"/api/{noun}", body=dict(body)))
 
     def tokens(self, noun: TokenNoun, limit: int = PAGE) -> list[dict[str, Any]]:
         """List tokens, newest first."""

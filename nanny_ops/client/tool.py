@@ -20,9 +20,7 @@ class ToolCalls(Calls):
 
     def tools(self) -> list[wire.ToolInfo]:
         """List the tools."""
-        return [
-            self._record(wire.ToolInfo, row) for row in self._json(self._send("GET", "/api/tools", repeatable=True))
-        ]
+        return self._records(wire.ToolInfo, "/api/tools")
 
     def call_tool(self, name: str, arguments: Mapping[str, Any]) -> wire.ToolResult:
         """Call a tool; nothing is changed. Raises NotFound, ValidationFailed."""

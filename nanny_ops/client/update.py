@@ -39,10 +39,8 @@ class UpdateCalls(Calls):
         """Add a signature and return the names of all keys that have signed. Raises NotFound, ValidationFailed."""
         body = {"key_id": key_id, "signature": signature}
         path = f"/api/releases/{segment(release_id)}/signatures"
-        return [
-            signature["key_id"]
-            for signature in self._json(self._send("POST", path, body=body, repeatable=True))["signatures"]
-        ]
+        signed = self._fields(self._send("POST", path, body=body, repeatable=True), "signatures")
+        return [signature["key_id"] for signature in signed["signatures"]]
 
     def place_update(self, order: Mapping[str, Any]) -> wire_update.Update:
         """Order an update; fields as in UpdateRequest. Raises ValidationFailed, Forbidden, NotFound, Conflict."""

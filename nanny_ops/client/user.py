@@ -31,7 +31,7 @@ class UserCalls(Calls):
 
     def whose(self, email: str) -> tuple[str, bool]:
         """Return the id of an address's account, and whether it is one's own. Raises NotFound, Forbidden."""
-        me = self._json(self._send("GET", "/api/auth/me"))
+        me = self._fields(self._send("GET", "/api/auth/me"), "id", "email")
         if me["email"] == email.strip().lower():  # as addresses are kept
             return str(me["id"]), True
         return self.user(email).id, False
@@ -52,7 +52,7 @@ class UserCalls(Calls):
         """
         body = {"password": password} | ({"current": current} if current else {})
         path = f"/api/users/{segment(user_id)}/password"
-        changed: bool = self._json(self._send("PUT", path, body=body, repeatable=True))["changed"]
+        changed: bool = self._fields(self._send("PUT", path, body=body, repeatable=True), "changed")["changed"]
         return changed
 
     def remove_user(self, user_id: str) -> wire.User:

@@ -5,12 +5,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import httpx
+import pytest
 
 from nanny_ops.cli.session import PATH, Credential, Renewal, claims, read_login, write_login
 from nanny_ops.client import Client
 from nanny_ops.control.services import session
 from nanny_ops.control.services.keyring import Keyring
-from nanny_ops.errors import TokenExpired, TokenInvalid, Unauthorized
+from nanny_ops.errors import TokenExpired, TokenInvalid, Unauthorized, Unavailable
 
 URL = "http://127.0.0.1:1"
 NOW = datetime(2026, 1, 31, tzinfo=UTC)
@@ -105,6 +106,19 @@ def test_another_persons_session_is_never_taken(tmp_path: Path) -> None:
         except Unauthorized:
             return
     raise AssertionError
+
+
+@pytest.mark.parametrize("body", ["<html>Sign in to the proxy</html>", '{"status": "ok"}', "[]"])
+def test_another_answer_to_a_renewal_is_a_message_and_keeps_the_session(tmp_path: Path, body: str) -> None:
+    plane = Plane()
+    path, kept = begin(plane, tmp_path)
+    plane.now += timedelta(hours=2)
+    renewal = Renewal(path, kept, clock=lambda: plane.now.timestamp())
+    proxy = httpx.MockTransport(lambda _request: httpx.Response(200, text=body))
+    refused = pytest.raises(Unavailable, match=f"{PATH} .*control plane's address")
+    with Client(URL, kept.token, renewal=renewal, transport=proxy) as made, refused:
+        made.me()
+    assert read_login(path) == kept
 
 
 def test_only_signed_tokens_say_something() -> None:

@@ -1,13 +1,18 @@
 """Answers become wire records; what a later release adds is left out."""
 
+import inspect
+from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import timedelta
+from pathlib import Path
+from types import SimpleNamespace
 
 import httpx
 import pytest
 
+from nanny_ops.client import Client
 from nanny_ops.client.response import decode, record
-from nanny_ops.errors import Unavailable
+from nanny_ops.errors import NannyError, Unavailable
 from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.patch import Difference, PatchOperation
 from nanny_ops.protocol.patch_order import Hold, Hook
@@ -59,3 +64,31 @@ def test_a_page_of_a_proxy_is_no_answer() -> None:
     answer = httpx.Response(200, text="<html>", request=httpx.Request("GET", "https://proxy.example/api/patches"))
     with pytest.raises(Unavailable, match=r"proxy.example.*control plane"):
         decode(answer)
+
+
+def example_arguments(method: object) -> dict[str, object]:
+    """Return a value for each required parameter, by the name of its type."""
+    run = SimpleNamespace(run_id="r", thread_id="t")
+    examples = {"Mapping": {}, "int": 1, "bool": True, "bytes": b"x", "Path": Path(__file__), "wire.RunProgress": run}
+    return {
+        name: examples.get(getattr(parameter.annotation, "__name__", parameter.annotation).partition("[")[0], "x")
+        for name, parameter in inspect.signature(method).parameters.items()
+        if parameter.default is parameter.empty and parameter.kind is not parameter.VAR_KEYWORD
+    }
+
+
+@pytest.mark.parametrize("body", ['{"status": "ok"}', "[]", "null", "7", '"ok"', "<html>"])
+def test_no_call_crashes_at_the_address_of_another_service(body: str) -> None:
+    other = httpx.MockTransport(lambda _request: httpx.Response(200, text=body))
+    refused = set()
+    with Client("http://127.0.0.1:1", transport=other, sleep=lambda _seconds: None) as client:
+        for name, method in inspect.getmembers(client, inspect.ismethod):
+            if name.startswith("_") or name == "close":
+                continue
+            try:
+                result = method(**example_arguments(method))
+                if isinstance(result, Iterator):
+                    list(result)
+            except NannyError:
+                refused.add(name)
+    assert {"login", "me", "patch", "set_password", "sign_script", "thread_messages"} <= refused
