@@ -1,13 +1,14 @@
 """The response that sends one reader events of orders from the log, at the reader's pace."""
 
 import asyncio
+import contextlib
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 
 from fastapi import Response
 from starlette.types import Receive, Scope, Send
 
-from nanny_ops.control.api.streams import Stream, Streams, body_of, disconnect
+from nanny_ops.control.api.streams import Stream, Streams, body_of, responding
 
 #: Seconds in which a reader must accept what is sent.
 SEND_TIMEOUT = 60.0
@@ -28,17 +29,10 @@ class LogResponse(Response, ABC):
         """Send until the events end or the reader disconnects; the orders do not depend on it."""
         stream = self._streams.open(self._peer, self._owner, None)
         self._streams.follow(stream, self._owner, self._key)
-        gone = asyncio.ensure_future(disconnect(receive))
-        gone.add_done_callback(lambda _task: stream.close())
-        try:
-            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-            await self._send_all(stream, send)
-            await send({"type": "http.response.body", "body": b"", "more_body": False})
-        except TimeoutError:  # the reader is stalled: close the connection; it may reconnect with its last id
-            return
-        finally:
-            gone.cancel()
-            self._streams.forget(stream)
+        # A stalled reader's connection is closed; it may reconnect with its last id.
+        with contextlib.suppress(TimeoutError):
+            async with responding(self, self._streams, stream, receive, send):
+                await self._send_all(stream, send)
 
     @abstractmethod
     async def _send_all(self, stream: Stream, send: Send) -> None:

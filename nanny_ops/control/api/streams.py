@@ -5,7 +5,7 @@ import contextlib
 import json
 import secrets
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -280,7 +280,23 @@ class Streams:
                     stream.offer(0, PING)
 
 
-async def disconnect(receive: Receive) -> None:
+@contextlib.asynccontextmanager
+async def responding(
+    response: Response, streams: Streams, stream: Stream, receive: Receive, send: Send
+) -> AsyncIterator[None]:
+    """Begin and end a response around its events; the stream is closed when the listener disconnects."""
+    gone = asyncio.ensure_future(_disconnect(receive))
+    gone.add_done_callback(lambda _task: stream.close())
+    try:
+        await send({"type": "http.response.start", "status": 200, "headers": response.raw_headers})
+        yield
+        await send({"type": "http.response.body", "body": b"", "more_body": False})
+    finally:
+        gone.cancel()
+        streams.forget(stream)
+
+
+async def _disconnect(receive: Receive) -> None:
     """Return when the client has disconnected."""
     while (await receive())["type"] != "http.disconnect":
         continue
@@ -328,10 +344,7 @@ class StreamResponse(Response):
     async def __call__(self, _scope: Scope, receive: Receive, send: Send) -> None:
         """Send the greeting, then the queued events."""
         stream = self._stream
-        gone = asyncio.ensure_future(disconnect(receive))
-        gone.add_done_callback(lambda _task: stream.close())
-        try:
-            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
+        async with responding(self, self._streams, stream, receive, send):
             await send(body_of(stream.opening or greeting(stream.client_id)))
             while not stream.closed:
                 await stream.ready.wait()
@@ -339,10 +352,6 @@ class StreamResponse(Response):
                 if self._allowed is not None and not await self._allowed():
                     break
                 await _flush(stream, send)
-            await send({"type": "http.response.body", "body": b"", "more_body": False})
-        finally:
-            gone.cancel()
-            self._streams.forget(stream)
 
 
 async def _flush(stream: Stream, send: Send) -> None:
