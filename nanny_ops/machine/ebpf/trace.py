@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import os
 import re
+import select
 import signal
 import tempfile
 import time
@@ -26,7 +27,7 @@ CPU_LIMIT = 5.0
 STARTUP_SECONDS = 45
 #: Bytes of printed events after which a trace is stopped.
 OUTPUT_LIMIT = 1024 * 1024
-#: Seconds that a tracer gets to read the events in its buffers before it is stopped on request or after the duration.
+#: Seconds that a tracer gets to print the events in its buffers before it is stopped.
 DRAIN_SECONDS = 5
 _ENVIRONMENT = {"PATH": tracer.PATH, "LC_ALL": "C"}
 _BPF_SYSCALL = {"x86_64": 321, "aarch64": 280}
@@ -94,7 +95,7 @@ class _Monitor:
     cpu_at_attach: float = 0
     cpu_seconds: float = 0
     stop_reason: str = ""
-    signal_at: float | None = None
+    signal_by: float = 0
 
     @property
     def cpu_percent(self) -> float:
@@ -123,13 +124,14 @@ class _Monitor:
         return False
 
     def _stop(self, process: Path, output: Path) -> None:
-        """Signal the tracer once it waits for events: bpftrace 0.17 drops the lines that it has not read by then."""
-        now = time.monotonic()
-        if self._exceeded(output) or _is_sleeping(process):
-            self.signal_at = now
-        elif self.signal_at is None:
-            self.signal_at = now + DRAIN_SECONDS
-        if now >= self.signal_at:
+        """Signal the tracer when that loses nothing, or after DRAIN_SECONDS.
+
+        At a signal bpftrace 0.17 drops the events that it has not read; only a trace over a limit does not wait for
+        those. If the signal interrupts a write to a full pipe, it prints nothing more, not even its maps.
+        """
+        self.signal_by = self.signal_by or time.monotonic() + DRAIN_SECONDS
+        is_ready = (self._exceeded(output) or _is_sleeping(process)) and not _is_stdout_full(process)
+        if is_ready or time.monotonic() >= self.signal_by:
             # Repeated, because bpftrace 0.17 misses a signal that arrives while it handles events.
             signal_session(self.pid, signal.SIGTERM)
 
@@ -146,6 +148,19 @@ def _is_sleeping(process: Path) -> bool:
         return _stat(process)[0] == "S"
     except OSError:
         return False
+
+
+def _is_stdout_full(process: Path) -> bool:
+    try:
+        pipe = os.open(process / "fd/1", os.O_WRONLY | os.O_NONBLOCK)
+    except OSError:
+        return False
+    try:
+        writable = select.poll()
+        writable.register(pipe, select.POLLOUT)
+        return not writable.poll(0)
+    finally:
+        os.close(pipe)
 
 
 def _stat(process: Path) -> list[str]:

@@ -6,7 +6,8 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -162,7 +163,7 @@ def test_script_of_a_model(containers: Pair) -> None:
 
 def starve(pid: int, stack: contextlib.ExitStack) -> None:
     """Keep a process off the CPU for half a second. SIGSTOP would not do: it interrupts the process's system call."""
-    core = {(min(os.sched_getaffinity(0)) + 1) % psutil.cpu_count()}
+    core = {max(os.sched_getaffinity(1), key=lambda cpu: cpu not in os.sched_getaffinity(0))}  # not ours, if possible
     spin = "import time\nprint(flush=True)\nend = time.monotonic() + 0.5\nwhile time.monotonic() < end: pass"
     spinner = stack.enter_context(subprocess.Popen([sys.executable, "-ISc", spin], stdout=subprocess.PIPE))
     os.sched_setaffinity(pid, core)
@@ -172,20 +173,42 @@ def starve(pid: int, stack: contextlib.ExitStack) -> None:
     spinner.stdout.readline()
 
 
-def test_a_stopped_trace_keeps_the_lines_that_the_tracer_had_not_read(containers: Pair) -> None:
+def assert_nothing_is_lost(containers: Pair, work: Callable[[psutil.Process], int]) -> None:
+    """Stop a trace right after ``work``, which gets the tracer and returns how many events it has caused."""
     counts = []
 
-    def work() -> bool:
+    def stopping() -> bool:
         [bpftrace] = [child for child in psutil.Process().children() if child.name() == "bpftrace"]
-        starve(bpftrace.pid, stack)
-        counts.append(containers[0].run("failed_syscalls"))
+        counts.append(work(bpftrace))
         return True
 
-    script = 'tracepoint:syscalls:sys_enter_chdir { printf("%s\\n", str(args.filename)) }'
+    script = 'tracepoint:syscalls:sys_enter_chdir { printf("%s\\n", str(args.filename)); @n = count() }'
     request = TraceRequest(name="test", target=script, duration=60)
+    result = run_trace(request, init_pid=containers[0].pid, cpu_limit=100, stopping=stopping)
+    assert (result.error, result.partial) == ("", "Stopped on request.")
+    assert result.rows == [
+        {"map": "@n", "key": "", "value": counts[0]},
+        {"line": "/no/such/folder", "count": counts[0]},
+    ]
+
+
+def test_a_tracer_that_has_not_read_its_events_loses_none(containers: Pair) -> None:
+    def work(bpftrace: psutil.Process) -> int:
+        starve(bpftrace.pid, stack)
+        return containers[0].run("failed_syscalls")
+
     with contextlib.ExitStack() as stack:
-        result = run_trace(request, init_pid=containers[0].pid, cpu_limit=100, stopping=work)
-    assert (result.rows, result.partial) == ([{"line": "/no/such/folder", "count": counts[0]}], "Stopped on request.")
+        assert_nothing_is_lost(containers, work)
+
+
+def test_a_tracer_that_waits_for_its_reader_loses_no_output(containers: Pair) -> None:
+    def work(bpftrace: psutil.Process) -> int:
+        count = sum(containers[0].run("failed_syscalls") for _ in range(40))  # more lines than a pipe holds
+        while bpftrace.status() != psutil.STATUS_SLEEPING:
+            time.sleep(0.01)
+        return count
+
+    assert_nothing_is_lost(containers, work)
 
 
 def test_cpu_limit_stops_a_trace(containers: Pair) -> None:
