@@ -16,12 +16,12 @@ class AgentCalls(Calls):
 
     def agent(self, agent_id: str) -> dict[str, Any]:
         """Show an agent's status, with the policy of its machine. Raises NotFound."""
-        return self._object("GET", f"/api/agents/{segment(agent_id)}")
+        return self._object("GET", f"/api/agents/{segment(agent_id)}", "agent_id")
 
     def revoke_agent(self, agent_id: str) -> dict[str, Any]:
         """Revoke an agent. Raises NotFound, Forbidden."""
-        return self._object("POST", f"/api/agents/{segment(agent_id)}/revoke")
+        return self._object("POST", f"/api/agents/{segment(agent_id)}/revoke", "agent_id")
 
     def resume_agent(self, agent_id: str) -> dict[str, Any]:
         """Resume an agent's paused node. Raises NotFound, Forbidden."""
-        return self._object("POST", f"/api/agents/{segment(agent_id)}/resume")
+        return self._object("POST", f"/api/agents/{segment(agent_id)}/resume", "agent_id")

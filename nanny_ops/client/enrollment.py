@@ -18,7 +18,8 @@ class EnrollmentCalls(Calls):
 
     def waiting(self, code: str) -> dict[str, Any]:
         """Show the details of the machine that requested this code. Raises NotFound, Conflict, Forbidden."""
-        return self._fields(self._send("GET", "/api/auth/device", query={"user_code": code}, repeatable=True))
+        answer = self._send("GET", "/api/auth/device", query={"user_code": code}, repeatable=True)
+        return self._fields(answer, "claimed")
 
     def decide(self, code: str, *, allow: bool, team: str = "") -> None:
         """Approve or deny the machine with this code. Raises NotFound, Conflict, Forbidden."""

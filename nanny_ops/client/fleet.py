@@ -27,7 +27,7 @@ class FleetCalls(Calls):
 
     def inventory_item(self, noun: InventoryNoun, key: str) -> dict[str, Any]:
         """Show one inventory item with everything reported about it. Raises NotFound."""
-        return self._object("GET", f"/api/proxmox/{noun}/{segment(key)}")
+        return self._object("GET", f"/api/proxmox/{noun}/{segment(key)}", "id")
 
     def usage_history(
         self, noun: InventoryNoun, key: str, resolution: str = "", since: str = "", until: str = ""
@@ -36,7 +36,7 @@ class FleetCalls(Calls):
         requested = {"resolution": resolution, "since": since, "until": until}
         query = {name: value for name, value in requested.items() if value}
         path = f"/api/proxmox/{noun}/{segment(key)}/history"
-        return self._fields(self._send("GET", path, query=query, repeatable=True))
+        return self._fields(self._send("GET", path, query=query, repeatable=True), "points")
 
     def fleet_events(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List what has happened in the fleet, newest first; filters are kind, about and after (a seq)."""

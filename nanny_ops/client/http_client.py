@@ -166,7 +166,7 @@ class Client(
             if isinstance(page, list):  # short lists have no pages
                 yield from page[:limit]
                 return
-            if not isinstance(page, dict) or "items" not in page:
+            if not isinstance(page, dict) or not page.keys() >= {"items", "total"}:
                 raise SettingsError(f"{self.url}{path} is not the address of a list.")
             yield from page["items"]
             offset += len(page["items"])

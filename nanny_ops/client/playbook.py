@@ -28,7 +28,7 @@ class PlaybookCalls(Calls):
 
     def playbook(self, name: str) -> dict[str, Any]:
         """Show a playbook with its parameters. Raises NotFound."""
-        return self._object("GET", f"/api/playbooks/{segment(name)}")
+        return self._object("GET", f"/api/playbooks/{segment(name)}", "options")
 
     def run_playbook(self, order: Mapping[str, Any]) -> wire_run.PlaybookRun:
         """Order a run; fields as in PlaybookRunRequest. Raises ValidationFailed, Forbidden, NotFound, Conflict."""

@@ -15,7 +15,7 @@ class TokenCalls(Calls):
 
     def add_token(self, noun: TokenNoun, body: Mapping[str, Any]) -> dict[str, Any]:
         """Create a token; its secret is returned only this once. Raises ValidationFailed, Forbidden, NotFound."""
-        return self._fields(self._send("POST", f"/api/{noun}", body=dict(body)))
+        return self._fields(self._send("POST", f"/api/{noun}", body=dict(body)), "id", "token")
 
     def tokens(self, noun: TokenNoun, limit: int = PAGE) -> list[dict[str, Any]]:
         """List tokens, newest first."""
@@ -23,4 +23,4 @@ class TokenCalls(Calls):
 
     def revoke_token(self, noun: TokenNoun, token_id: str) -> dict[str, Any]:
         """Revoke a token. Raises NotFound, Forbidden."""
-        return self._object("POST", f"/api/{noun}/{segment(token_id)}/revoke")
+        return self._object("POST", f"/api/{noun}/{segment(token_id)}/revoke", "id")

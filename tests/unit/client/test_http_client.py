@@ -165,11 +165,11 @@ def test_signing_in_gives_the_token_to_what_follows() -> None:
         if request.url.path == "/api/auth/login":
             assert json.loads(request.content) == {"email": "a@example.com", "password": "p"}
             return httpx.Response(200, json={"access_token": "new"})
-        return httpx.Response(200, json={"token": request.headers["authorization"]})
+        return httpx.Response(200, json={"agent_id": "x", "token": request.headers["authorization"]})
 
     with client(answer) as made:
         assert made.login("a@example.com", "p") == ("new", "")
-        assert made.agent("x") == {"token": "Bearer new"}
+        assert made.agent("x")["token"] == "Bearer new"
 
 
 def test_a_newer_servers_keys_are_left_out() -> None:

@@ -24,7 +24,7 @@ def test_calls_go_where_they_should() -> None:
         asked.append(f"{request.method} {request.url.raw_path.decode()}")
         if request.url.path.endswith("/output"):
             return httpx.Response(200, content=b"PLAY")
-        return httpx.Response(200, json=RUN)
+        return httpx.Response(200, json={"options": []} if "/playbooks/" in request.url.path else RUN)
 
     with Client("http://127.0.0.1:1", "t", transport=httpx.MockTransport(plane)) as client:
         assert client.run_playbook({"playbook": "facts"}).id == "run-1"

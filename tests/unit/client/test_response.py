@@ -66,6 +66,13 @@ def test_a_page_of_a_proxy_is_no_answer() -> None:
         decode(answer)
 
 
+#: Calls that return bytes or nothing, or whose answer has no field that sets it apart.
+UNCHECKED = {
+    "archive_thread", "audit_export", "decide", "logout", "output", "playbook_events", "playbook_output",
+    "remove_schedule", "remove_window", "schedule_feed", "script_content",
+}  # fmt: skip
+
+
 def example_arguments(method: object) -> dict[str, object]:
     """Return a value for each required parameter, by the name of its type."""
     run = SimpleNamespace(run_id="r", thread_id="t")
@@ -77,10 +84,10 @@ def example_arguments(method: object) -> dict[str, object]:
     }
 
 
-@pytest.mark.parametrize("body", ['{"status": "ok"}', "[]", "null", "7", '"ok"', "<html>"])
-def test_no_call_crashes_at_the_address_of_another_service(body: str) -> None:
+@pytest.mark.parametrize("body", ['{"status": "ok"}', '{"items": [{"id": 1}]}', "null", "7", '"ok"', "<html>"])
+def test_answers_of_another_service_are_refused(body: str) -> None:
     other = httpx.MockTransport(lambda _request: httpx.Response(200, text=body))
-    refused = set()
+    accepted = set()
     with Client("http://127.0.0.1:1", transport=other, sleep=lambda _seconds: None) as client:
         for name, method in inspect.getmembers(client, inspect.ismethod):
             if name.startswith("_") or name == "close":
@@ -90,5 +97,6 @@ def test_no_call_crashes_at_the_address_of_another_service(body: str) -> None:
                 if isinstance(result, Iterator):
                     list(result)
             except NannyError:
-                refused.add(name)
-    assert {"login", "me", "patch", "set_password", "sign_script", "thread_messages"} <= refused
+                continue
+            accepted.add(name)
+    assert accepted - UNCHECKED == set()
