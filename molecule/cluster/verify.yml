@@ -89,6 +89,24 @@
       run_once: true
       changed_when: true # the change under test
 
+    - name: Wait until all nodes report that they lack Sys.Audit
+      ansible.builtin.include_tasks: tasks/ask.yml
+      vars:
+        operator: "{{ hostvars.plane.operator }}"
+        path: /api/proxmox/nodes
+        # One section is forbidden with the configured role too.
+        wanted: >-
+          {{ told['items'] | default([]) | map(attribute='trouble.forbidden', default=0)
+             | select('>', 1) | length == 3 }}
+      run_once: true # noqa: run-once[task] - one answer is enough
+
+    - name: Expect that they are still in their cluster
+      ansible.builtin.assert:
+        that: asked.json['items'] | map(attribute='cluster_name') == ['labcluster'] * 3
+        fail_msg: "{{ asked.json | to_json }}"
+        quiet: true
+      run_once: true # noqa: run-once[task] - one answer is enough
+
     - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:

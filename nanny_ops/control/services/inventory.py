@@ -109,11 +109,13 @@ def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, see
 def _is_standalone(report: InventoryReport) -> bool:
     """Check whether a report without a cluster means that there is none, or that another agent reports it.
 
-    Proxmox VE gives a node outside a cluster the id 0, which is also reported if its status could not be read.
+    A node outside a cluster has the id 0 and a list of guests. Neither counts if the cluster's status was unreadable.
     """
     own = next((node for node in report.nodes if node.name == report.node), None)
-    known = any((fact.section, fact.object, fact.state) == ("cluster", "", "ok") for fact in report.facts)
-    return own is not None and (own.guests is not None or (own.node_id == 0 and known))
+    states = {fact.state for fact in report.facts if fact.section == "cluster" and not fact.object}
+    if own is None or states & inventory_merge.UNSEEN:
+        return False
+    return own.guests is not None or (own.node_id == 0 and "ok" in states)
 
 
 def _machine(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body) -> Machine:

@@ -43,6 +43,11 @@ class Scope:
     #: Whether to report cluster-wide data; always true for a standalone node.
     wide: bool
 
+    @property
+    def is_standalone(self) -> bool:
+        """Return whether the node is known to be outside a cluster; without /cluster/status it is not known."""
+        return self.cluster is None and self.wide
+
     def is_online(self, node: str) -> bool:
         """Return whether a node is known to be online."""
         return self.online.get(node, False)
@@ -194,7 +199,7 @@ class Report:
     def nodes(self, cache: SectionCache, release: str) -> None:
         """Add the nodes that have changed."""
         votes = cache.get_fields(self.quality, sections.VOTES, _CLUSTER) if self._reports_cluster else {}
-        alone = self.scope.cluster is None
+        guests = self._complete if self.scope.is_standalone else None
         for name in sorted(self.scope.reported):
             own = name == self.scope.node
             if not self.scope.is_online(name):
@@ -203,7 +208,7 @@ class Report:
             entry = self.scope.nodes.get(name, {"name": name, "online": self.scope.is_online(name), "local": own})
             status = self._status.get(name, {})
             version = status.pop("pve_version", "") or (f"pve-manager/{release}" if own and release else "")
-            body = {**facts.node_body(entry, version, self._complete if alone else None), **status}
+            body = {**facts.node_body(entry, version, guests), **status}
             if name in votes:
                 body["votes"] = votes[name]
             body |= self._cached(cache, sections.NODE, Subject(name))

@@ -135,6 +135,18 @@ def test_a_node_that_has_left_its_cluster_stands_alone_again(site: Seen, alone: 
     assert site.cluster_states() == {"lab": "unknown"}
 
 
+@pytest.mark.parametrize("state", ["forbidden", "failed"])
+def test_a_node_that_cannot_read_the_clusters_status_stays_in_the_cluster(site: Seen, state: str) -> None:
+    """Agents of 0.1.0 then send the guests of the whole cluster as those of a standalone node."""
+    site.all_say()
+    body = site.report("pve1", cluster=False, facts=[{"section": "cluster", "object": "", "state": state}])
+    body["nodes"] = [{**body["nodes"][0], "node_id": 0, "guests": [101, 102]}]
+    site.says("pve1", body)
+    assert site.guest_states() == {"g101 lab": "running", "g102 lab": "running"}
+    assert site.node_states().keys() == {"pve1 lab", "pve2 lab"}
+    assert not site.says("pve2").reports_cluster
+
+
 @pytest.mark.rows("F17", "PVE-15")
 def test_a_storage_that_a_token_may_not_see_any_more_is_unknown(site: Seen) -> None:
     seen = [{**LOCAL, "node": "pve1"}, {**LOCAL, "storage": "nfs", "node": "pve1"}]

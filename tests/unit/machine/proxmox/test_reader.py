@@ -352,6 +352,17 @@ def test_a_token_without_rights_tells_what_it_lacks_under_the_nodes_name(host: s
     assert ("nodes" in api.asked) == (not host)
 
 
+@pytest.mark.parametrize("error", [refused(403, "Permission check failed (/, Sys.Audit)"), ProxmoxUnreachable("dead.")])
+def test_a_node_without_the_clusters_status_does_not_claim_to_be_standalone(error: Exception) -> None:
+    api = Recorded()
+    reader = reader_of(api)
+    reader.read(order())
+    api.answers["cluster/status"] = error
+    values = reader.read(order()).values
+    assert [(node["name"], "guests" in node) for node in values["nodes"]] == [("pve1", False)]
+    assert values["guests"] == [101, 102, 103, 105, 106, 107, 200, 202, 203]
+
+
 def test_an_answer_without_a_local_node_tells_only_that() -> None:
     api = Recorded()
     api.answers["cluster/status"] = []
