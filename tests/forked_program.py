@@ -4,6 +4,7 @@ Each is still a process of its own that can be killed. A fork cannot show start-
 missing, and ``/proc`` has the command line and environment of its parent.
 """
 
+import faulthandler
 import importlib
 import multiprocessing.connection
 import os
@@ -64,6 +65,7 @@ def _main(argv: list[str], env: dict[str, str], log_file: Path) -> None:
     with log_file.open("ab") as log:
         os.dup2(log.fileno(), sys.stdout.fileno())
         os.dup2(log.fileno(), sys.stderr.fileno())
+    faulthandler.enable()  # or a crash in an extension leaves nothing in the log
     if "STEP_GATE" in env:
         importlib.import_module("tests.step_gate.sitecustomize")
     sys.argv = [str(BIN / argv[0]), *argv[1:]]
