@@ -209,8 +209,9 @@ async def test_what_does_not_end_when_it_must_is_killed(site: Site, cancelled: b
     await runner.step()
     with (
         site.folders.of(key).held(),
-        subprocess.Popen(["sleep", "99"], env={MARK: key, "PATH": "/usr/bin:/bin"}) as one,
+        subprocess.Popen(["/bin/sh", "-c", "echo; read line"], env={MARK: key}, stdin=-1, stdout=-1) as one,
     ):
+        one.stdout.readline()  # Popen returns before /proc shows the environment
         if cancelled:
             site.database.write_now(lambda tx: orders.cancel(tx, ADMIN, key, site.now))
         site.now += timedelta(seconds=59)

@@ -45,12 +45,14 @@ def test_nothing_of_another_boot_or_namespace_runs(me):
 
 def test_a_module_that_outlives_its_playbook_counts(me, tmp_path):
     run = str(tmp_path)
-    left = subprocess.Popen([sys.executable, "-c", "input()"], env={RUN: run}, stdin=subprocess.PIPE)
+    program = [sys.executable, "-c", "print(flush=True); input()"]
+    left = subprocess.Popen(program, env={RUN: run}, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     try:
+        left.stdout.readline()  # Popen returns before /proc shows the environment
         assert is_running({**me, "start": 1, "run": run})
         assert not is_running({**me, "start": 1, "run": run + "x"})
     finally:
-        left.communicate()
+        left.communicate(b"\n")
     assert not is_running({**me, "start": 1, "run": run})
 
 
