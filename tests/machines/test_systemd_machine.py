@@ -4,13 +4,15 @@ import os
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from nanny_ops.lab import nspawn, systemd_machine
+from nanny_ops.lab import machine_note, nspawn, systemd_machine
 from nanny_ops.lab.file_tree import differences, snapshot
 from nanny_ops.lab.image import cache_dir, debian_image
 from nanny_ops.lab.machine_image import machine_image
@@ -140,14 +142,29 @@ time.sleep(600)
 """
 
 
+@pytest.fixture
+def own_notes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """A folder of notes that only this test clears; each other worker clears the common one when it starts."""
+    with tempfile.TemporaryDirectory(dir=machine_note.FOLDER.parent) as name:
+        monkeypatch.setattr(
+            systemd_machine, "clear_abandoned", partial(machine_note.clear_abandoned, folder=Path(name))
+        )
+        yield Path(name)
+        for note in Path(name).iterdir():  # the test has failed; the next run removes its machine
+            note.rename(machine_note.FOLDER / note.name)
+
+
 @pytest.mark.one_debian
-def test_a_machine_whose_lab_was_killed_ends_and_is_cleared_away(machine: SystemdMachine, tmp_path: Path) -> None:
+def test_a_machine_whose_lab_was_killed_ends_and_is_cleared_away(
+    machine: SystemdMachine, tmp_path: Path, own_notes: Path
+) -> None:
     other = SystemdMachine(machine.image, tmp_path / "lab")
     argv = [sys.executable, "-c", ABANDONED, str(other.image), str(other.directory), other.number]
     with subprocess.Popen(argv, stdout=subprocess.PIPE) as lab:
         assert lab.stdout is not None
         assert lab.stdout.readline() == b"ready\n"
         assert nspawn.first_process(other.name) is not None
+        (machine_note.FOLDER / other.name).rename(own_notes / other.name)
         lab.kill()
     deadline = time.monotonic() + 60
     while nspawn.members(other.name):

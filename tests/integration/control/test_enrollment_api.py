@@ -5,6 +5,7 @@ from collections.abc import Callable
 import httpx
 import pytest
 
+from nanny_ops.protocol.clock import micros, now
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, make_server, sign_in
 
 START = {"action": "device-auth-start"}
@@ -81,7 +82,8 @@ def test_a_used_and_an_expired_code_are_refused(
 
     from nanny_ops.control.store.tables import device_codes
 
-    aged = update(device_codes).where(device_codes.c.user_code == late["user_code"]).values(expires_at=1)
+    just_now = micros(now()) - 1  # retention may delete an older code at any moment
+    aged = update(device_codes).where(device_codes.c.user_code == late["user_code"]).values(expires_at=just_now)
     server.in_store(lambda tx: tx.connection.execute(aged).rowcount)
     expired = anonymous.post("/api/auth", json={"action": "register", "device_code": late["device_code"]})
     assert expired.json()["error"] == "expired_token"
