@@ -169,7 +169,7 @@ def test_signing_in_gives_the_token_to_what_follows() -> None:
 
     with client(answer) as made:
         assert made.login("a@example.com", "p") == ("new", "")
-        assert made.agent("x")["token"] == "Bearer new"
+        assert made.agent("x") == {"agent_id": "x", "token": "Bearer new"}
 
 
 def test_a_newer_servers_keys_are_left_out() -> None:
