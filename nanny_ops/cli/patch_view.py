@@ -26,6 +26,7 @@ SKIPPED_COLUMNS = {
     "package": "name",
     "installed": "old_version",
     "available": "version",
+    "security": "security",
     "why": "why",
     "because": "reason",
 }

@@ -17,6 +17,7 @@ from nanny_ops.machine.target import Call, Problem, RunState, Target
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_list import parse, plain
 from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import RemainingPackage
 from nanny_ops.protocol.redaction import masked_end
 
 #: Seconds between requests to a container to stop a script, and their number before ``pct`` itself is killed.
@@ -32,6 +33,10 @@ EXIT_OUTCOMES = {
     6: ("quarantined", Outcome.QUARANTINED),
     7: ("disk_full", Outcome.DISK_FULL),
 }
+#: Bytes at the end of stderr that are searched for the reason, and the characters that are kept of its line.
+STDERR_END, REASON_LINE = 65_536, 2000
+#: Number of remaining updates that a reason names.
+NAMED = 5
 #: Outcomes after which nothing in the target can be cleaned up.
 UNREACHABLE = (
     Outcome.TARGET_UNKNOWN,
@@ -269,9 +274,22 @@ def evaluate(
         packages = parse(result.stdout)
     except ValueError as error:
         return Outcome.BAD_OUTPUT, str(error)
-    if not packages:
-        return Outcome.NOTHING_TO_DO, "There is nothing to update."
-    return Outcome.OK, f"{len(packages)} package{'s' if len(packages) > 1 else ''}."
+    return Outcome.OK if packages else Outcome.NOTHING_TO_DO, _summary(len(packages), note.read(result.stdout).left)
+
+
+def _summary(count: int, left: list[RemainingPackage]) -> str:
+    """Count the changes, and name the security updates that are left; without changes, any that are left."""
+    waiting = [package for package in left if package.version]
+    if not count and not waiting:
+        return "There is nothing to update."
+    changes = f"{count} package{'s' if count > 1 else ''}." if count else "No package changes."
+    fixes = [package for package in waiting if package.security]
+    if count and not fixes:
+        return changes
+    named = fixes or waiting
+    names = ", ".join(f"{package.name} ({package.why.replace('_', ' ')})" for package in named[:NAMED])
+    noun = ("security " if fixes else "") + ("updates are" if len(named) > 1 else "update is")
+    return f"{changes} {len(named)} {noun} left: {names}{' and others' if len(named) > NAMED else ''}."
 
 
 def _ended(result: ProcessResult) -> Outcome:
@@ -280,10 +298,12 @@ def _ended(result: ProcessResult) -> Outcome:
 
 
 def _failure(result: ProcessResult) -> str:
-    text = masked_end(result.stderr, 4096).decode("utf-8", "replace")
-    lines = [line.strip() for line in text.splitlines() if line.strip()]
-    last = f": {plain(lines[-1][:1000])}" if lines else "."
-    return f"The script ended with exit code {shell_code(result.exit_code)}{last}"
+    """Return the last line of stderr; a long one loses its middle, since the cause is at its start or at its end."""
+    text = masked_end(result.stderr, STDERR_END).decode("utf-8", "replace")
+    last = next((line.strip() for line in reversed(text.splitlines()) if line.strip()), "")
+    if len(last) > REASON_LINE:
+        last = f"{last[: REASON_LINE // 2]} ... {last[-REASON_LINE // 2 :]}"
+    return f"The script ended with exit code {shell_code(result.exit_code)}{f': {plain(last)}' if last else '.'}"
 
 
 def shell_code(code: int | None) -> int | None:

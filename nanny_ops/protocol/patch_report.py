@@ -26,10 +26,13 @@ class RemainingPackage:
     name: Name
     old_version: Name = ""
     version: Name = ""
-    #: held, kept_back, phased, excluded, exception, conffile, security_unknown, not_fetched, failed or not_upgradable.
+    #: held, pinned, kept_back, phased, excluded, exception, conffile, not_selected, not_security, security_unknown,
+    #: not_fetched, failed or not_upgradable.
     why: Word = ""
     #: The reason of an exception, added by the control plane.
     reason: Sentence = ""
+    #: Whether it is a security update; null if that is unknown.
+    security: bool | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

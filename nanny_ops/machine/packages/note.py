@@ -3,7 +3,7 @@
 =================  ===================================================================================================
 kind               further keys
 =================  ===================================================================================================
-``left``           name, old_version, version, why, see docs/patch-scripts.md
+``left``           name, old_version, version, why, security (true, false or null), see docs/patch-scripts.md
 ``conffile``       path of a new configuration file saved beside one that an administrator changed
 ``lock``           pid, name of the process that held the package manager's lock when the script gave up
 ``interrupted``    what: remains of an interrupted transaction; repaired: true or false
@@ -109,7 +109,9 @@ def _left(notes: Notes, record: Record) -> None:
     name = _text(record, "name", NAME)
     if name and len(notes.left) < MAX_LEFT:
         old, new = _text(record, "old_version", NAME), _text(record, "version", NAME)
-        notes.left.append(RemainingPackage(name=name, old_version=old, version=new, why=_text(record, "why", WORD)))
+        why, flag = _text(record, "why", WORD), record.get("security")
+        security = flag if isinstance(flag, bool) else None
+        notes.left.append(RemainingPackage(name=name, old_version=old, version=new, why=why, security=security))
 
 
 def _lock(notes: Notes, record: Record) -> None:

@@ -24,6 +24,8 @@ SYSTEMS = json.loads((ROOT / "tests/recorded/os-release.json").read_text())
 NOTES = [
     {"kind": "left", "name": "a", "old_version": "1", "version": "2", "why": "held"},
     {"kind": "left", "name": "b\x1b[2J", "version": ["2"]},
+    {"kind": "left", "name": "a", "version": "2", "why": "held", "security": True},
+    {"kind": "left", "name": "a", "version": "2", "why": "held", "security": "true"},
     {"kind": "left"},
     {"kind": "conffile", "path": "/etc/a.dpkg-dist"},
     {"kind": "conffile", "path": "/etc/a.dpkg-dist"},
@@ -85,6 +87,52 @@ def test_an_end_has_the_same_outcome_and_reason(code: int) -> None:
         done = ProcessResult(argv=("sh",), exit_code=code, stdout=stdout, stderr=stderr, seconds=seconds)
         outcome, reason = evaluate(done, 60, False, lambda: None)
         assert verdict.evaluate(Ended(code, seconds, stdout, stderr), 60) == (outcome.value, reason)
+
+
+def left(name: str, *, security: bool | None, why: str = "held") -> dict[str, object]:
+    return {"kind": "left", "name": name, "old_version": "1", "version": "2", "why": why, "security": security}
+
+
+@pytest.mark.parametrize(
+    ("notes", "last", "reason"),
+    [
+        ([{"kind": "left", "name": "a", "why": "not_upgradable"}], LISTS[0], "There is nothing to update."),
+        ([left("a", security=None, why="kept_back")], LISTS[0], "No package changes. 1 update is left: a (kept back)."),
+        ([left("b", security=False)], LISTS[1], "1 package."),
+        (
+            [left("b", security=False), left("tls", security=True)],
+            LISTS[0],
+            "No package changes. 1 security update is left: tls (held).",
+        ),
+        (
+            [left(name, security=True) for name in "cdefgh"],
+            LISTS[2],
+            "2 packages. 6 security updates are left: c (held), d (held), e (held), f (held), g (held) and others.",
+        ),
+    ],
+)
+def test_the_reason_names_what_is_left(notes: list[object], last: bytes, reason: str) -> None:
+    stdout = lines(*notes) + last
+    done = ProcessResult(argv=("sh",), exit_code=0, stdout=stdout, stderr=b"", seconds=1)
+    assert evaluate(done, 60, False, lambda: None)[1] == reason
+    assert verdict.evaluate(Ended(0, 1, stdout, b""), 60)[1] == reason
+
+
+def test_a_long_last_line_keeps_its_start_and_its_end() -> None:
+    stderr = b"earlier\nnot fetched: " + b"libfoo, " * 1000 + b"because the disk is full\n"
+    done = ProcessResult(argv=("sh",), exit_code=1, stdout=b"", stderr=stderr, seconds=1)
+    reason = evaluate(done, 60, False, lambda: None)[1]
+    assert reason.startswith("The script ended with exit code 1: not fetched: libfoo")
+    assert reason.endswith("because the disk is full")
+    assert len(reason) < 2100
+    assert verdict.evaluate(Ended(1, 1, b"", stderr), 60)[1] == reason
+
+
+def test_a_hold_with_a_pattern_gives_its_reason_to_each_package_that_it_matches() -> None:
+    stdout = lines(*(left(name, security=None, why="excluded") for name in ("linux-image-6", "libc6:i386", "vim")))
+    holds = [{"name": "linux-image-*", "reason": "network card"}, {"name": "libc6", "reason": "frozen"}]
+    told = verdict.operation("a", "apply", "ok", "", Ended(0, 1, stdout + b"[]\n", b""), holds)
+    assert [one["reason"] for one in told["report"]["left"]] == ["network card", "frozen", ""]
 
 
 @pytest.mark.parametrize("system", SYSTEMS, ids=lambda one: f"{one['id']} {one['version']}")

@@ -153,7 +153,8 @@ def _text(record, key, max_length):
 
 def _left(report, record):
     entry = {key: _text(record, key, NAME) for key in ("name", "old_version", "version")}
-    entry.update(why=_text(record, "why", WORD), reason="")
+    flag = record.get("security")
+    entry.update(why=_text(record, "why", WORD), reason="", security=flag if isinstance(flag, bool) else None)
     if entry["name"] and len(report["left"]) < LIMITS["left"]:
         report["left"].append(entry)
 

@@ -4,10 +4,17 @@
 
 from __future__ import annotations
 
+import re
+from fnmatch import fnmatchcase
+
 from ansible_collections.nanny.ops.plugins.plugin_utils import report
 from ansible_collections.nanny.ops.plugins.plugin_utils.carried import DATA
 
 GOOD = ("ok", "nothing_to_do")
+#: Characters at the end of stderr that are searched for the reason, and those that are kept of its line.
+STDERR_END, REASON_LINE = 65536, 2000
+#: Number of remaining updates that a reason names.
+NAMED = 5
 #: Outcome and reason for a script that was not started, by the keyword that the target reports.
 REFUSED = {
     "busy": ("blocked", "Another patch run is in progress on the target; only one runs at a time."),
@@ -38,9 +45,22 @@ def evaluate(ended, limit):
         packages = report.packages(ended.stdout)
     except ValueError as error:
         return "bad_output", str(error)
-    if not packages:
-        return "nothing_to_do", "There is nothing to update."
-    return "ok", "%d package%s." % (len(packages), "s" if len(packages) > 1 else "")
+    return "ok" if packages else "nothing_to_do", _summary(len(packages), report.notes(ended.stdout)[0]["left"])
+
+
+def _summary(count, left):
+    """Count the changes, and name the security updates that are left; without changes, any that are left."""
+    waiting = [entry for entry in left if entry["version"]]
+    if not count and not waiting:
+        return "There is nothing to update."
+    changes = "%d package%s." % (count, "s" if count > 1 else "") if count else "No package changes."
+    fixes = [entry for entry in waiting if entry["security"]]
+    if count and not fixes:
+        return changes
+    named = fixes or waiting
+    names = ", ".join("%s (%s)" % (entry["name"], entry["why"].replace("_", " ")) for entry in named[:NAMED])
+    noun = ("security " if fixes else "") + ("updates are" if len(named) > 1 else "update is")
+    return "%s %d %s left: %s%s." % (changes, len(named), noun, names, " and others" if len(named) > NAMED else "")
 
 
 def _failure_outcome(ended):
@@ -50,10 +70,11 @@ def _failure_outcome(ended):
 
 
 def _failure(ended):
-    text = report.masked(ended.stderr.decode("utf-8", "replace")[-4096:])
-    lines = [line.strip() for line in text.splitlines() if line.strip()]
-    last = ": " + report.plain(lines[-1][:1000]) if lines else "."
-    return "The script ended with exit code %d%s" % (ended.code, last)
+    text = report.masked(ended.stderr.decode("utf-8", "replace")[-STDERR_END:])
+    last = next((line.strip() for line in reversed(text.splitlines()) if line.strip()), "")
+    if len(last) > REASON_LINE:  # the cause is at its start or at its end
+        last = "%s ... %s" % (last[: REASON_LINE // 2], last[-REASON_LINE // 2 :])
+    return "The script ended with exit code %d%s" % (ended.code, ": " + report.plain(last) if last else ".")
 
 
 def operation(name, mode, outcome, reason, ended=None, holds=()):
@@ -88,5 +109,8 @@ def operation(name, mode, outcome, reason, ended=None, holds=()):
 
 def _name_holds(left, reasons):
     for entry in left:
-        if entry["why"] == "excluded" and entry["name"] in reasons:
-            entry.update(why="exception", reason=reasons[entry["name"]])
+        # A hold without an architecture covers all: apt appends it after a colon, rpm after a dot.
+        names = (entry["name"], re.sub(r":[^:]*$|\.i[3-6]86$", "", entry["name"]))
+        held = [hold for hold in reasons if any(fnmatchcase(name, hold) for name in names)]
+        if entry["why"] == "excluded" and held:
+            entry.update(why="exception", reason=reasons.get(entry["name"], reasons[held[0]]))

@@ -50,7 +50,9 @@ def test_notes_become_a_report():
         + b"nanny-note {broken\n[]\n"
     )
     assert ended == "partial"
-    assert told["left"] == [{"name": "a", "old_version": "1", "version": "2", "why": "held", "reason": ""}]
+    assert told["left"] == [
+        {"name": "a", "old_version": "1", "version": "2", "why": "held", "reason": "", "security": None}
+    ]
     assert (told["reboot_required"], told["reboot_why"], told["not_refreshed"]) == (True, ["dbus"], ["http://x"])
     assert "\x1b" not in told["kernel_running"]
 
