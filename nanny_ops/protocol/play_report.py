@@ -95,7 +95,7 @@ class PlayReport:
 
 @dataclass(frozen=True, kw_only=True)
 class PlayReportDetail(PlayReport):
-    """A report with the results of each host; only operators see diffs."""
+    """A report with the results of each host; only operators see messages and diffs."""
 
     recap: dict[str, PlayHost]
     tasks: list[PlayTask]

@@ -147,9 +147,10 @@ async def list_investigation_steps(
     investigation_id: str, person: AsPerson, control: Control, paging: Paging
 ) -> Listed[InvestigationStep]:
     """List the commands and traces of an investigation with their output; needs the role operator."""
-    transcript = await control.database.read(lambda tx: transcripts.load(tx, service.get(tx, person, investigation_id)))
-    person.require(transcript.operation.team_id, "operator", "read")
-    return paging.of(transcript.steps[paging.offset :][: paging.limit], len(transcript.steps))
+    steps = await control.database.read(
+        lambda tx: transcripts.read_steps(tx, person, investigation_id, control.clock())
+    )
+    return paging.of(steps[paging.offset :][: paging.limit], len(steps))
 
 
 add_routes(router, "investigation", cancel=Route("Cancel an investigation; needs the role operator.", REFUSED))

@@ -82,4 +82,4 @@ async def list_play_reports(
 @router.get("/{report_id}", responses=MISSING)
 async def get_play_report(report_id: str, person: AsPerson, control: Control) -> PlayReportDetail:
     """Show one report with the recap of each host and the tasks that changed or failed."""
-    return service.detail(person, await control.database.read(lambda tx: service.visible(tx, person, report_id)))
+    return await control.database.read(lambda tx: service.detail(tx, person, report_id, control.clock()))

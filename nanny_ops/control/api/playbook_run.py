@@ -14,8 +14,7 @@ from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.control.playbooks.secret_file import require_readable
-from nanny_ops.control.services import audit, order
-from nanny_ops.control.services import event as events
+from nanny_ops.control.services import order, output
 from nanny_ops.control.services import playbook_run as service
 from nanny_ops.control.services.playbook import KIND
 from nanny_ops.errors import NotFound, Unavailable
@@ -133,9 +132,12 @@ async def list_playbook_run_events(
     paging: Paging,
     after: Annotated[int, Query(ge=0, le=2**62, description="Only events after this seq")] = 0,
 ) -> Listed[dict[str, Any]]:
-    """List the events of a run, oldest first: plays, tasks, and each host's result of each."""
+    """List the events of a run, oldest first: plays, tasks, and each host's result of each.
+
+    The messages of hosts need the role operator.
+    """
     found, total = await control.database.read(
-        lambda tx: events.of_run(tx, order.get(tx, person, run_id, "playbook").id, paging.limit, paging.offset, after)
+        lambda tx: service.list_events(tx, person, run_id, paging.limit, paging.offset, after, control.clock())
     )
     return paging.of(found, total)
 
@@ -148,16 +150,9 @@ async def get_playbook_run_output(
     offset: Annotated[int, Query(ge=0, le=2**53, description="Bytes to skip")] = 0,
 ) -> Response:
     """Show a chunk of Ansible's output, with secrets masked; needs the role operator."""
-    run, noted = await control.database.read(
-        lambda tx: (
-            service.readable(tx, person, run_id),
-            audit.is_fresh(tx, person, "log.read", run_id, control.clock()),
-        )
+    run = await control.database.read(
+        lambda tx: output.readable(tx, person, run_id, "playbook", "output", control.clock())
     )
-    if not noted:
-        await control.database.write(
-            lambda tx: audit.note(tx, "log.read", run.id, control.clock(), run.team_id, stream="output")
-        )
     if run.claim != control.folders.home:
         raise Unavailable("The output is stored on the control plane that executed the run; request it there.")
     data = await asyncio.to_thread(_piece, control, run.id, offset)

@@ -24,7 +24,6 @@ from nanny_ops.control.api.realtime import STREAM, position_of
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
 from nanny_ops.control.api.streams import HEADERS, PING, SHARED_LIFETIME, Stream, StreamResponse, greeting
-from nanny_ops.control.services import audit
 from nanny_ops.control.services import result as results
 from nanny_ops.control.services import watch as service
 from nanny_ops.control.services.limit import Quota
@@ -131,21 +130,12 @@ async def follow(follower: Follower, noun: Noun, key: str) -> Response:
     control, person = follower.control, follower.person
     position = position_of(follower.last_event_id) or 0
     position = 0 if position > PAST_END else position  # no event has such a number
-    found, is_noted = await control.database.read(
-        lambda tx: (
-            service.read(tx, person, noun, key, PAST_END, control.clock()),
-            audit.is_fresh(tx, person, "log.read", key, control.clock()),
-        )
-    )
+    await control.database.read(lambda tx: service.read(tx, person, noun, key, PAST_END, control.clock()))
     if position >= PAST_END:
         return Response(status_code=204)
     if control.streams.owned(person.id) >= PER_PERSON:
         add_quota_headers(follower.request.scope, Quota(PER_PERSON, 0, control.clock().timestamp() + SHARED_LIFETIME))
         raise RateLimited("You have too many open streams; close one.", retry_after=60)
-    if found.readable and not is_noted and noun in ("patch", "batch"):
-        await control.database.write(
-            lambda tx: audit.note(tx, "log.read", key, control.clock(), found.team_id, stream="live")
-        )
     return WatchResponse(follower, noun, key, position)
 
 

@@ -41,10 +41,3 @@ def missed(tx: Tx, person: Person, last_seen: int | None) -> Replay:
         if len(found) <= REPLAY:
             return Replay([MissedEvent(event.seq, event.payload) for event in found], upto)
     return Replay([], upto, Gap(last_seen=last_seen, resumes_after=upto))
-
-
-def of_run(tx: Tx, run_id: str, limit: int, offset: int, behind: int) -> tuple[list[dict[str, Any]], int]:
-    """Return a page of the events of a playbook run, oldest first, and how many there are."""
-    found = store.of_order(tx, run_id, behind, offset + limit, type_="playbook")[offset:]
-    total = store.count_of_order(tx, run_id, behind, "playbook")
-    return [{"seq": event.seq, "run_id": run_id, **event.data} for event in found], total

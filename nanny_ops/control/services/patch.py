@@ -154,14 +154,6 @@ def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operati
     return replace(operation, held_until=None)
 
 
-def readable(tx: Tx, person: Person, operation_id: str) -> Operation:
-    """Return an operation whose output the person may read: as an operator or its author. Also raises Forbidden."""
-    operation = order.get(tx, person, operation_id, KIND.name)
-    if operation.created_by != person.id:
-        person.require(operation.team_id, "operator", "read")
-    return operation
-
-
 def to_response(operation: Operation, packages: list[PackageChange] | None = None) -> PatchOperation:
     """Return an operation as the API shows it."""
     spec, result = operation.request, operation.result or {}

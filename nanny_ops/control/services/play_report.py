@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import asdict, replace
 from datetime import datetime
 
-from nanny_ops.control.services import change, request_key
+from nanny_ops.control.services import change, output, request_key
 from nanny_ops.control.services.change import Change, Place
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import play_report as store
@@ -102,11 +102,13 @@ def to_response(report: Report) -> PlayReport:
     )
 
 
-def detail(person: Person, report: Report) -> PlayReportDetail:
-    """Return a report with its hosts and tasks; diffs, which may contain whole files, only for operators."""
+def detail(tx: Tx, person: Person, key: str, now: datetime) -> PlayReportDetail:
+    """Return a report with its hosts and tasks; messages and diffs only for operators. Raises NotFound."""
+    report = visible(tx, person, key)
     tasks = [PlayTask(**task) for task in report.body["tasks"]]
-    if report.team_id not in person.teams_as("operator"):
-        tasks = [replace(task, diff="") for task in tasks]
+    has_output = any(task.message or task.diff for task in tasks)
+    if has_output and not output.admit(tx, person, report, "messages", now, or_author=False):
+        tasks = [replace(task, message=task.message and output.HIDDEN, diff="") for task in tasks]
     recap = {host: PlayHost(**item) for host, item in report.body["recap"].items()}
     return PlayReportDetail(**vars(to_response(report)), recap=recap, tasks=tasks)
 

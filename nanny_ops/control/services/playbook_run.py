@@ -12,7 +12,7 @@ from typing import Any
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks.catalogue import Entry
 from nanny_ops.control.playbooks.folder import RunResult
-from nanny_ops.control.services import change, order, playbook_inventory, request_key, token
+from nanny_ops.control.services import change, order, output, playbook_inventory, request_key, token
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.change import Change, Place
 from nanny_ops.control.services.principal import Person
@@ -172,12 +172,16 @@ def exclude(tx: Tx, run_id: str, excluded: dict[str, str], now: datetime) -> Non
         events.emit(tx, run, EVENT, {"kind": "excluded", "at": stamp(now), "message": summary(excluded)}, micros(now))
 
 
-def readable(tx: Tx, person: Person, run_id: str) -> Operation:
-    """Return a run whose output the person may read: as an operator or its author. Raises NotFound, Forbidden."""
+def list_events(
+    tx: Tx, person: Person, run_id: str, limit: int, offset: int, behind: int, now: datetime
+) -> tuple[list[dict[str, Any]], int]:
+    """Return a page of the events of a run, oldest first, and how many there are. Raises NotFound."""
     run = order.get(tx, person, run_id, "playbook")
-    if run.created_by != person.id:
-        person.require(run.team_id, "operator", "read")
-    return run
+    found = events.of_order(tx, run.id, behind, offset + limit, type_=EVENT)[offset:]
+    page = [{"seq": event.seq, "run_id": run.id, **event.data} for event in found]
+    if any(map(output.has_message, page)) and not output.admit(tx, person, run, "messages", now):
+        page = [output.without_message(event) for event in page]
+    return page, events.count_of_order(tx, run.id, behind, EVENT)
 
 
 def stop(tx: Tx, run: Operation, now: datetime) -> Operation:

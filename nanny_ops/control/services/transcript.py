@@ -6,7 +6,8 @@ from typing import Any
 
 from msgspec import convert, to_builtins
 
-from nanny_ops.control.services import investigation
+from nanny_ops.control.services import investigation, output
+from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.investigation import TOKENS, TRANSCRIPT
@@ -94,6 +95,11 @@ def load(tx: Tx, operation: Operation) -> Transcript:
         transcript.tokens += event.data["tokens"]
         transcript.episode_id = transcript.episode_id or event.data["episode_id"]
     return transcript
+
+
+def read_steps(tx: Tx, person: Person, investigation_id: str, now: datetime) -> list[InvestigationStep]:
+    """Return the steps of an investigation with the output of their commands. Raises NotFound, Forbidden."""
+    return load(tx, output.readable(tx, person, plain(investigation_id), "investigation", "steps", now)).steps
 
 
 def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:

@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from os import SEEK_END
 from typing import Any, BinaryIO, Literal
 
+from nanny_ops.control.services import output
 from nanny_ops.control.services import patch_batch as batches
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import event as events
@@ -16,7 +17,7 @@ from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.event import PIECE, OrderEvent
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.output import STREAMS, Outputs, Stream, read_text
-from nanny_ops.errors import Forbidden, NotFound
+from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import ENDED, OPEN, AnyKind
 from nanny_ops.protocol.realtime import RecordEvent
@@ -41,9 +42,8 @@ class Message:
 
 @dataclass(frozen=True)
 class Page:
-    """Events after a position, with the orders that they are about; ``readable`` if outputs may be read."""
+    """Events after a position, with the orders that they are about; ``readable`` if their output may be read."""
 
-    team_id: str
     readable: bool
     events: Sequence[OrderEvent]
     orders: Mapping[str, Operation]
@@ -58,14 +58,14 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
         found = events.of_batch(tx, key, position, PAGE)
         orders = operations.get_many(tx, {event.order_id for event in found})
         summary = _batch_summary(tx, key, now) if len(found) < PAGE else None
-        return Page(batch.team_id, _may_read(person, batch.team_id, batch.created_by), found, orders, summary)
+        return Page(_may_read(tx, person, batch, found, now), found, orders, summary)
     order = operations.get_many(tx, [key]).get(key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
     # Released clients of a run's own stream expect no events about its status.
     found = events.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
     summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
-    return Page(order.team_id, _may_read(person, order.team_id, order.created_by), found, {key: order}, summary)
+    return Page(_may_read(tx, person, order, found, now), found, {key: order}, summary)
 
 
 class Reader:
@@ -101,7 +101,8 @@ class Reader:
                 async for message in self._output(page.orders[event.order_id], event.type, event):
                     yield message
         elif event.type in {STATUS, STEP, "playbook"}:  # transcripts and conversations have readers of their own
-            name, record = to_record(event, page.orders.get(event.order_id))
+            shown = event if page.readable else replace(event, data=output.without_message(event.data))
+            name, record = to_record(shown, page.orders.get(event.order_id))
             yield Message(event.seq, name, record)
 
     async def _output(self, order: Operation, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
@@ -117,9 +118,9 @@ class Reader:
                 offset, text = await asyncio.to_thread(read_text, file, begin, min(PIECE, end - begin))
                 begin += PIECE
                 position = event.seq if begin >= end else self.position
-                output = text.decode("utf-8", "replace")
+                decoded = text.decode("utf-8", "replace")
                 yield Message(
-                    position, OUTPUT, WatchOutput(operation_id=order.id, stream=stream, offset=offset, text=output)
+                    position, OUTPUT, WatchOutput(operation_id=order.id, stream=stream, offset=offset, text=decoded)
                 )
 
     async def _open(self, order: Operation, stream: Stream) -> BinaryIO | None:
@@ -157,15 +158,10 @@ def _is_final(order: Operation, now: datetime) -> bool:
     return order.status in ENDED and (order.held_until or 0) <= micros(now)
 
 
-def _may_read(person: Person, team_id: str, created_by: str) -> bool:
-    """Return whether a person may read outputs: as an operator or the order's author."""
-    if created_by == person.id:
-        return True
-    try:
-        person.require(team_id, "operator", "read")
-    except Forbidden:
-        return False
-    return True
+def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[OrderEvent], now: datetime) -> bool:
+    """Return whether these events have output that the person may read."""
+    has_output = any(event.type in STREAMS or output.has_message(event.data) for event in found)
+    return has_output and output.admit(tx, person, source, "live", now)
 
 
 def _receipt(order: Operation) -> str | None:

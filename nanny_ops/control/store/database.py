@@ -119,14 +119,24 @@ class Database:
         self._reading.dispose()
 
     async def read(self, run: Callable[[Tx], T]) -> T:
-        """Run a function on a consistent snapshot. Raises Unavailable when the database cannot be reached."""
-        return await asyncio.get_running_loop().run_in_executor(self._readers, self.read_now, run)
+        """Run a function on a consistent snapshot, then its deferred writes. Raises Unavailable if either fails."""
+        outcome, deferred = await asyncio.get_running_loop().run_in_executor(self._readers, self._read, run)
+        for write in deferred:
+            await self.write(write)
+        return outcome
 
     def read_now(self, run: Callable[[Tx], T]) -> T:
         """Do the same in the caller's thread."""
+        outcome, deferred = self._read(run)
+        for write in deferred:
+            self.write_now(write)
+        return outcome
+
+    def _read(self, run: Callable[[Tx], T]) -> tuple[T, list[Callable[[Tx], None]]]:
         try:
             with self._reading.connect() as connection, connection.begin():
-                return run(Tx(connection, seal=self.seal, only_reads=True))
+                tx = Tx(connection, seal=self.seal, only_reads=True)
+                return run(tx), tx.deferred
         except (OperationalError, InterfaceError) as error:
             log.error("database cannot be read", reason=str(error.orig))
             raise DatabaseUnreachable from error

@@ -30,6 +30,8 @@ class Tx:
     only_reads: bool = False
     #: A cache shared by the callers of one commit; cleared when a write is rolled back.
     shared: dict[str, Any] = field(default_factory=dict)
+    #: What :meth:`write` has put off.
+    deferred: "list[Callable[[Tx], None]]" = field(default_factory=list)
     #: Rows that :meth:`together` buffers, by statement, and what runs after them, by name.
     _held: "dict[int, tuple[Executable, list[Mapping[str, Any]]]] | None" = None
     _last: dict[str, Callable[[], None]] = field(default_factory=dict)
@@ -41,6 +43,13 @@ class Tx:
             self._held.setdefault(id(statement), (statement, []))[1].extend(rows)
         elif rows:
             self.connection.execute(statement, rows if len(rows) > 1 else rows[0])
+
+    def write(self, run: "Callable[[Tx], None]") -> None:
+        """Write what a read entails, such as its audit entry: at once, or after a transaction that only reads."""
+        if self.only_reads:
+            self.deferred.append(run)
+        else:
+            run(self)
 
     def tuples(self, query: "Select[Any]") -> list[tuple[Any, ...]]:
         """Return the driver's own rows, which is faster for thousands: JSON is not decoded, and true may be 1."""

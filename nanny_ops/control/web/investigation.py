@@ -42,7 +42,7 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
             "row": order_history.with_names(tx, [order])[0],
             "investigation": service.KIND.to_detail(tx, order, visit.now),
             "is_operator": is_operator,
-            "steps": transcript.load(tx, order).steps if is_operator else [],
+            "steps": transcript.read_steps(tx, visit.person, order.id, visit.now) if is_operator else [],
         }
 
     return visit.render("investigation.html", **await visit.control.database.read(read), effect=effect, whole=command)

@@ -7,7 +7,7 @@ import signal
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -18,7 +18,6 @@ from nanny_ops.control.playbook_runner import PlaybookRunner
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folder, Folders, RunResult
 from nanny_ops.control.playbooks.process_tree import MARK
-from nanny_ops.control.services import event as events
 from nanny_ops.control.services import order as orders
 from nanny_ops.control.services import playbook_run as service
 from nanny_ops.control.services.playbook import KIND
@@ -147,7 +146,7 @@ async def test_a_new_conductor_goes_on_where_the_old_one_stopped(site: Site) -> 
         assert await old.step()
         happened(folder, "host")
         assert await site.runner().step()
-    told, _ = site.database.read_now(lambda tx: events.of_run(tx, key, 50, 0, 0))
+    told, _ = site.database.read_now(lambda tx: service.list_events(tx, ADMIN, key, 50, 0, 0, datetime.now(UTC)))
     assert [one["kind"] for one in told] == ["play", "task", "host"]
     assert site.launched == [key]
 

@@ -10,7 +10,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Arguments, Name
 from nanny_ops.control.assistant.tool import Tool, count, insufficient
 from nanny_ops.control.llm.placeholder import mask_text
-from nanny_ops.control.services import order
+from nanny_ops.control.services import output
 from nanny_ops.control.store.output import Outputs
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.package_list import plain
@@ -80,8 +80,8 @@ def _fields(line: str) -> tuple[str | None, str, str]:
 
 
 def _output(view: FleetView, order_id: str) -> str:
-    """Return the end of an order's outputs."""
-    found, parts = order.get(view.tx, view.person, order_id, "patch"), []
+    """Return the end of an order's outputs. Raises NotFound, Forbidden."""
+    found, parts = output.readable(view.tx, view.person, order_id, "patch", "analysis", view.now), []
     outputs, receipt = Outputs(view.settings.data_dir), (found.result or {}).get("receipt")
     for stream, size in outputs.sizes(found.id, receipt).items():
         if file := outputs.open(found.id, receipt, stream):

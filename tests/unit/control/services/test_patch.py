@@ -131,13 +131,9 @@ def test_what_cannot_be_ordered(
 
 
 @pytest.mark.usefixtures("agent")
-def test_a_viewer_who_ordered_may_read_and_others_not(database: Database, now: datetime) -> None:
+def test_a_viewer_cannot_cancel(database: Database, now: datetime) -> None:
     placed, _ = place(database, now)
     viewer = Person("user-9", "v@example.com", "v", False, {teams.DEFAULT: "viewer"})
-    demoted = Person(PERSON.id, PERSON.email, "op", False, viewer.roles)
-    assert database.read_now(lambda tx: service.readable(tx, demoted, placed.id)) == placed
-    with pytest.raises(Forbidden):
-        database.read_now(lambda tx: service.readable(tx, viewer, placed.id))
     with pytest.raises(Forbidden):
         database.write_now(lambda tx: orders.cancel(tx, viewer, placed.id, now, "patch"))
 

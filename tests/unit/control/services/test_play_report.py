@@ -57,10 +57,11 @@ def test_a_report_is_taken_once_and_told_once(database: Database, now: datetime)
 def test_secrets_become_stars_and_what_is_hidden_has_its_name_alone(database: Database, now: datetime) -> None:
     made, _ = take(database, now, asked())
     report = database.read_now(lambda tx: service.visible(tx, PERSON, made.id))
-    leaky, hidden = service.detail(PERSON, report).tasks
+    leaky, hidden = database.read_now(lambda tx: service.detail(tx, PERSON, report.id, now)).tasks
     assert (leaky.message, leaky.diff) == ("token: ******", "-a\n+password=*******\n")
     assert (hidden.task, hidden.message, hidden.diff) == ("Hide", "", "")
-    assert [one.diff for one in service.detail(VIEWER, report).tasks] == ["", ""]
+    seen = database.read_now(lambda tx: service.detail(tx, VIEWER, report.id, now)).tasks
+    assert [(one.message, one.diff) for one in seen] == [("hidden: needs the role operator", ""), ("", "")]
 
 
 def test_a_report_belongs_to_a_team(database: Database, now: datetime) -> None:

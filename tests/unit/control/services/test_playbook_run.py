@@ -119,11 +119,11 @@ def test_a_run_ends_once_and_is_told_in_order(database: Database, now: datetime)
     assert end(database, run, replace(OK, outcome=RunOutcome.UNKNOWN), now) == ended
     shown = KIND.to_response(ended)
     assert (shown.status, shown.outcome, shown.events, shown.hosts["pve1"].ok) == ("completed", "ok", 2, 1)
-    told, total = database.read_now(lambda tx: events.of_run(tx, run.id, 50, 0, 0))
+    told, total = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
     assert [one["kind"] for one in told] == ["play", "host", "ended"]
     assert total == 3
     behind = told[0]["seq"]
-    later, _ = database.read_now(lambda tx: events.of_run(tx, run.id, 50, 0, behind))
+    later, _ = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, behind, now))
     assert [one["kind"] for one in later] == ["host", "ended"]
     fleet, _ = database.read_now(lambda tx: events.page(tx, ADMIN, 50, 0, "playbook", "", 0))
     assert [one["kind"] for one in fleet] == ["playbook.ended", "playbook.started", "playbook.ordered"]
@@ -143,7 +143,7 @@ def test_a_run_says_whom_it_leaves_out(database: Database, now: datetime) -> Non
     shown = KIND.to_response(end(database, run, nothing, now))
     assert shown.excluded == excluded
     assert shown.reason.startswith("No host matched. web1 was left out")
-    told, _ = database.read_now(lambda tx: events.of_run(tx, run.id, 50, 0, 0))
+    told, _ = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
     assert [one["kind"] for one in told] == ["excluded", "ended"]
     assert told[0]["message"].startswith("web1 was left out")
 
