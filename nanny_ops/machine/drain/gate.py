@@ -4,16 +4,18 @@ import re
 from collections.abc import Callable, Iterator
 
 from nanny_ops.errors import MachineError, NoQuorum, ProxmoxError
-from nanny_ops.machine.drain import ha_status
+from nanny_ops.machine.drain import ceph, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row, describe_unexpected
 from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
 
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
-#: Tasks that a migration or reboot would disturb, or that change where guests run.
-_TASKS = re.compile(r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume|\w+all")
+#: Tasks that a migration or reboot would disturb, that change where guests run, or that stop daemons of Ceph.
+_TASKS = re.compile(
+    r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume"
+    r"|\w+all|bulk-\w+|srv(?:restart|stop)"
+)
 _NO_CEPH = re.compile(r"binary not installed|not initialized")
-_CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
 _VOTES = re.compile(r"^(Expected votes|Total votes|Quorum): +(\d+)", re.MULTILINE)
 _OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
 
@@ -67,31 +69,8 @@ def _replication(cluster: ClusterAccess) -> Iterator[str]:
 
 
 def _ceph(cluster: ClusterAccess) -> Iterator[str]:
-    if (status := ceph_status(cluster)) is None:
-        return
-    health = status["health"]
-    if health["status"] != "HEALTH_OK" and not health["checks"]:
-        yield f"Ceph reports {health['status']}."
-    for name, check in health["checks"].items():
-        if (message := check["summary"]["message"]) != "noout flag(s) set" and not check.get("muted"):
-            yield f"Ceph reports {name}: {message}."
-    osds = status["osdmap"].get("osdmap", status["osdmap"])
-    if osds["num_up_osds"] < osds["num_in_osds"]:
-        yield f"Only {osds['num_up_osds']} of {osds['num_in_osds']} OSDs are up."
-    for group in status["pgmap"].get("pgs_by_state", []):
-        if not {"active", "clean"} <= set(group["state_name"].split("+")) <= _CLEAN:
-            yield f"{group['count']} placement groups are {group['state_name']}."
-    if not cluster.standalone:
-        yield from _ceph_redundancy(cluster, status)
-
-
-def _ceph_redundancy(cluster: ClusterAccess, status: Row) -> Iterator[str]:
-    monitors = status["monmap"].get("num_mons") or len(status["monmap"]["mons"])
-    if 2 * len(set(status["quorum_names"]) - {cluster.node}) <= monitors:
-        yield "Ceph's monitors have no majority without this node."
-    for pool in cluster.api.get(f"nodes/{cluster.node}/ceph/pool"):
-        if int(pool["size"]) <= int(pool["min_size"]):
-            yield f"The pool {pool['pool_name']} would fall below its min_size of {pool['min_size']}."
+    if (status := ceph_status(cluster)) is not None:
+        yield from ceph.problems(cluster, status)
 
 
 def _tasks(cluster: ClusterAccess) -> Iterator[str]:
@@ -125,8 +104,8 @@ def require_node_spare(cluster: ClusterAccess) -> None:
         return
     if (left := votes.total - votes.own) < votes.needed:
         raise NoQuorum(f"A reboot would leave {left} of {votes.expected} votes, and quorum needs {votes.needed}.")
-    if (ceph := read_gate(cluster, "ceph")).state != "ok":
-        raise ProxmoxError(f"A reboot is not safe for Ceph. {ceph.reason}")
+    if (found := read_gate(cluster, "ceph")).state != "ok":
+        raise ProxmoxError(f"A reboot is not safe for Ceph. {found.reason}")
 
 
 def read_votes(cluster: ClusterAccess) -> Votes | None:

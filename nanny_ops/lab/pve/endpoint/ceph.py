@@ -1,6 +1,10 @@
-"""Endpoints for Ceph. Only an installation without it was recorded; its state follows the schema."""
+"""Endpoints for Ceph. Only an installation without it was recorded; its state follows the schema.
+
+The nodes share monitors and OSDs in turn, and each pool keeps its replicas on different nodes.
+"""
 
 from dataclasses import replace
+from itertools import cycle
 from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route, Row
@@ -15,7 +19,7 @@ def status(api: Api, _call: Call) -> Any:
     if ceph.flags:
         checks = {**ceph.checks, "OSDMAP_FLAGS": f"{','.join(sorted(ceph.flags))} flag(s) set"}
         ceph = replace(ceph, checks=checks, health=ceph.health.replace("HEALTH_OK", "HEALTH_WARN"))
-    monitors = list(ceph.monitors or api.cluster.nodes)
+    monitors = list(_monitors(api))
     return {
         "fsid": ceph.fsid,
         "health": {"status": ceph.health, "checks": _checks(ceph), "mutes": []},
@@ -52,6 +56,38 @@ def pools(api: Api, _call: Call) -> Any:
     ]
 
 
+def metadata(api: Api, _call: Call) -> Any:
+    """Return the daemons with their hosts. Raises Refusal."""
+    monitors = {f"{name}@{node}": {"name": name, "hostname": node} for name, node in _monitors(api).items()}
+    osds = [{"id": int(name), "hostname": node} for name, node in _osds(api).items()]
+    return {"node": {}, "mon": monitors, "mgr": {}, "mds": {}, "osd": osds}
+
+
+def safety(api: Api, call: Call) -> Any:
+    """Return whether one daemon may be stopped. Raises Refusal."""
+    ceph, service, name = _installed(api), call.text("service"), call.text("id")
+    if call.text("action") != "stop":
+        raise Refusal(501, "the lab only answers for the action 'stop'")
+    unsafe = ""
+    if service == "mon" and 2 * len(_monitors(api).keys() - {name}) <= len(_monitors(api)):
+        unsafe = "not enough monitors would be available"
+    elif service == "osd" and name in _osds(api):
+        down = ceph.osds_in - ceph.osds_up
+        if any(size - down - 1 < least for size, least in ceph.pools.values()):
+            unsafe = f"unsafe to stop osd(s) at this time ({ceph.placement_groups} PGs are or would become offline)"
+    return {"safe": 0, "status": unsafe} if unsafe else {"safe": 1}
+
+
+def _monitors(api: Api) -> dict[str, str]:
+    """Return the node of each monitor."""
+    return dict(zip(_installed(api).monitors or api.cluster.nodes, cycle(api.cluster.nodes)))
+
+
+def _osds(api: Api) -> dict[str, str]:
+    """Return the node of each OSD."""
+    return dict(zip(map(str, range(_installed(api).osds)), cycle(api.cluster.nodes)))
+
+
 def _installed(api: Api) -> Ceph:
     if api.cluster.ceph is None:
         raise Refusal(500, "binary not installed: /usr/bin/ceph-mon")
@@ -71,4 +107,6 @@ ROUTES = (
     Route("GET", "/cluster/ceph/flags/{flag}", flag),
     Route("PUT", "/cluster/ceph/flags/{flag}", set_flag),
     Route("GET", "/nodes/{node}/ceph/pool", pools),
+    Route("GET", "/cluster/ceph/metadata", metadata),
+    Route("GET", "/nodes/{node}/ceph/cmd-safety", safety),
 )

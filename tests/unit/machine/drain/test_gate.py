@@ -19,19 +19,17 @@ def closed(node: Node) -> dict[str, str]:
     return {gate.name: gate.reason for gate in read_gates(node) if gate.state != "ok"}
 
 
-@pytest.mark.rows("F13")
-def test_ceph_must_be_healthy_and_able_to_spare_the_node(node: Node) -> None:
-    node.state.ceph = Ceph(flags={"noout"})
-    assert closed(node) == {}
-    for text, ceph in {
-        "PG_DEGRADED": Ceph(health="HEALTH_WARN", checks={"PG_DEGRADED": "Degraded data redundancy"}),
-        "noout,norecover": Ceph(flags={"noout", "norecover"}),
-        "2 of 3 OSDs": Ceph(osds_up=2),
-        "no majority": Ceph(monitors=("pve1", "pve2")),
-        "min_size of 2": Ceph(pools={"vms": (2, 2)}),
-    }.items():
-        node.state.ceph = ceph
-        assert text in closed(node)["ceph"]
+@pytest.mark.parametrize("kind", ["bulk-migrate", "bulk-shutdown", "migrateall", "srvrestart"])
+def test_bulk_actions_and_restarts_of_daemons_are_waited_for(node: Node, kind: str) -> None:
+    over = threading.Event()
+
+    def work(_worker: object) -> None:
+        over.wait(60)
+
+    node.lab.tasks.begin("pve2", kind, "", "root@pam", work)
+    found = closed(node)
+    over.set()
+    assert found == {"tasks": f"The task {kind} is running on pve2."}
 
 
 def test_the_cluster_must_be_idle(node: Node) -> None:

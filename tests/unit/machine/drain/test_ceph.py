@@ -1,0 +1,55 @@
+"""The gate ``ceph`` asks Ceph what it can spare."""
+
+import pytest
+
+from nanny_ops.lab.pve.state.cluster import Ceph
+from nanny_ops.machine.drain import ceph
+from nanny_ops.machine.drain.gate import read_gate
+from tests.unit.machine.drain.node import Node, node
+
+__all__ = ["node"]
+#: Says what Ceph says if the OSDs 0 and 3 hold two replicas of one placement group.
+CEPH = """#!/bin/sh
+[ "$*" = "osd ok-to-stop 0 3" ] || exit 22
+[ -e "$0.by-osd" ] || exit 0
+echo "Error EBUSY: unsafe to stop osd(s) at this time (12 PGs are or would become offline)" >&2
+exit 16
+"""
+
+
+def reason(node: Node, state: Ceph) -> str:
+    node.state.ceph = state
+    return read_gate(node, "ceph").reason
+
+
+@pytest.mark.rows("F13")
+def test_ceph_must_be_healthy_and_able_to_spare_the_node(node: Node) -> None:
+    for text, state in {
+        "PG_DEGRADED": Ceph(health="HEALTH_WARN", checks={"PG_DEGRADED": "Degraded data redundancy"}),
+        "DAEMON_OLD_VERSION": Ceph(health="HEALTH_ERR", checks={"DAEMON_OLD_VERSION": "multiple old versions"}),
+        "noout,norecover": Ceph(flags={"noout", "norecover"}),
+        "2 of 3 OSDs": Ceph(osds_up=2),
+        "cannot spare mon.0": Ceph(monitors=("0", "1")),
+        "no majority": Ceph(monitors=("a", "b", "c", "d")),  # a and d are on this node
+        "cannot spare osd.0: unsafe to stop": Ceph(pools={"vms": (2, 2)}),
+    }.items():
+        assert text in reason(node, state)
+
+
+def test_warnings_that_say_nothing_about_redundancy_pass(node: Node) -> None:
+    checks = dict.fromkeys(ceph.HARMLESS, "1 daemon")
+    assert {"RECENT_CRASH", "PG_NOT_DEEP_SCRUBBED", "DAEMON_OLD_VERSION"} <= checks.keys()
+    assert reason(node, Ceph(health="HEALTH_WARN", checks=checks, flags={"noout", "noscrub"})) == ""
+
+
+def test_a_node_without_osds_is_no_risk_for_a_pool(node: Node) -> None:
+    assert reason(node, Ceph(osds=0, pools={"vms": (2, 2)})) == ""
+
+
+def test_the_osds_of_a_node_must_be_spare_together(node: Node) -> None:
+    program, state = node.lab.nodes[0].bin_dir / "ceph", Ceph(osds=6, osds_up=6, osds_in=6)
+    program.write_text(CEPH)
+    program.chmod(0o755)
+    assert reason(node, state) == ""
+    program.with_suffix(".by-osd").touch()
+    assert "all OSDs of this node at once" in reason(node, state)
