@@ -24,7 +24,7 @@ from nanny_ops.agent.first_done import cancel, first_of
 from nanny_ops.agent.helper_socket import HelperSocket
 from nanny_ops.agent.link import Link
 from nanny_ops.agent.machine_client import MachineClient
-from nanny_ops.agent.policy_watch import PolicyWatch
+from nanny_ops.agent.policy_watch import PolicyConsumer, PolicyWatch
 from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.scheduler import Scheduler, Tick, Ticking
 from nanny_ops.agent.settings import CREDENTIAL_STORE, Settings, static_token
@@ -295,7 +295,8 @@ class _Session:
         self._sender = ReportSender(self._client, db, now=dependencies.now)
         collectors = [collector(context) for collector in COLLECTORS]
         self._schedule = offline_schedule.OfflineScheduler(context, db, self._worker, settings)
-        self._policy = PolicyWatch(context, settings.policy_file, [self._worker, self._schedule, *collectors])
+        users: list[PolicyConsumer] = [self._worker, self._schedule, *collectors]
+        self._policy = PolicyWatch(context, settings.policy_file, users, helper=bool(settings.helper_socket))
         self._link = Link(
             self._client,
             self._policy.wrap_receiver(self._worker.submit),

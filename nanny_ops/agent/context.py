@@ -11,6 +11,7 @@ from nanny_ops.agent.trust import Trust
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.verbs import ProxmoxAccess
 from nanny_ops.protocol.offline_schedule import OfflineScript
+from nanny_ops.protocol.policy import JobToken
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,6 +27,8 @@ class Context:
     trust: Trust
     #: Path of the policy file; empty if there is none.
     policy_file: str = ""
+    #: None until it has been read.
+    job_token: JobToken | None = None
     #: None if Proxmox VE is not read.
     proxmox: ProxmoxAccess | None = None
     #: Called after each reading of Proxmox VE with what could not be read and why; empty if all was read.

@@ -11,9 +11,11 @@ from typing import Any, Protocol, overload
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.update_verbs import StageUpdate, TryUpdate, UpdateState, UpdateTried, UpdateVerb
 from nanny_ops.machine.verbs import (
+    DescribeHelper,
     DescribeHost,
     DescribeTracing,
     GetJob,
+    HelperFacts,
     HelperVerb,
     HostFacts,
     JobPhase,
@@ -22,6 +24,7 @@ from nanny_ops.machine.verbs import (
     MetricsReading,
     ProxmoxReading,
     ReadMetrics,
+    ReadPrivileges,
     ReadProxmox,
     RunStep,
     SignatureCheck,
@@ -31,6 +34,7 @@ from nanny_ops.machine.verbs import (
     VerifySignature,
 )
 from nanny_ops.protocol.diagnosis import StepResults
+from nanny_ops.protocol.policy import JobToken
 
 #: States of a job that was started and not yet deleted.
 _STARTED = frozenset({JobPhase.RUNNING, JobPhase.DONE, JobPhase.LOST})
@@ -55,6 +59,12 @@ class MachineClient(Protocol):
     async def do(self, verb: ReadProxmox) -> ProxmoxReading: ...
 
     @overload
+    async def do(self, verb: ReadPrivileges) -> JobToken: ...
+
+    @overload
+    async def do(self, verb: DescribeHelper) -> HelperFacts: ...
+
+    @overload
     async def do(self, verb: VerifySignature) -> SignatureCheck: ...
 
     @overload
@@ -72,7 +82,7 @@ class MachineClient(Protocol):
     @overload
     async def do(self, verb: TryUpdate) -> UpdateTried: ...
 
-    async def do(self, verb: Verb | UpdateVerb | TryUpdate) -> Any:
+    async def do(self, verb: Verb | DescribeHelper | UpdateVerb | TryUpdate) -> Any:
         """Execute one verb. Raises MachineError."""
 
 

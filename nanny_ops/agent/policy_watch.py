@@ -1,4 +1,4 @@
-"""Reload the owner's policy when its file changes, and report it immediately."""
+"""Reload the owner's policy when its file changes, and report it immediately, with the jobs' API token."""
 
 import asyncio
 import contextlib
@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from nanny_ops.agent.context import Context
-from nanny_ops.errors import NannyError, Rejected, SettingsError
+from nanny_ops.errors import MachineError, NannyError, Rejected, SettingsError
 from nanny_ops.machine import policy
+from nanny_ops.machine.verbs import DescribeHelper, ReadPrivileges
+from nanny_ops.protocol.policy import JobToken
 from nanny_ops.protocol.realtime import About
 
 log = logging.getLogger(__name__)
@@ -20,6 +22,8 @@ PATH = "/api/agent-policy"
 POLL_INTERVAL = 5.0
 #: Seconds for which a file must be unchanged before it is read: a partial file may allow too much.
 SETTLED = 1.0
+#: Seconds until the jobs' token is read again, which starts the helper; the same after a failure; and its time limit.
+TOKEN_INTERVAL, TOKEN_RETRY, TOKEN_DEADLINE = 3600.0, 300.0, 30.0
 #: Statuses from a control plane that accepts the policy only as part of readings.
 _NO_ROUTE = frozenset({404, 405})
 
@@ -40,8 +44,12 @@ class PolicyWatch:
         named: str,
         users: Sequence[PolicyConsumer],
         clock: Callable[[], float] = time.time,
+        *,
+        helper: bool = False,
     ) -> None:
-        """Store the context, the configured path, and the components to notify of a new policy."""
+        """Store the context, the configured path, the components to notify, and whether a helper starts the jobs."""
+        self._helper, self._token_due = helper, 0.0
+        _warn(context.policy)
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _stat(context.policy_file)
         self._wakeup, self._reported = asyncio.Event(), False
@@ -64,8 +72,9 @@ class PolicyWatch:
         except SettingsError as error:
             log.error("event=policy_unreadable reason=%r action='the previous policy still applies'", error.message)
             return False
-        if (rules, path) == (self._context.policy, self._context.policy_file):
+        if policy.report(rules, path) == policy.report(self._context.policy, self._context.policy_file):
             return False
+        _warn(rules)
         log.info("event=policy_changed file=%s", path or "none")
         self._context, self._reported = replace(self._context, policy=rules, policy_file=path), False
         self._context.trust.policy = rules
@@ -87,13 +96,16 @@ class PolicyWatch:
     def on_question(self, about: About, hasten: Callable[[str], None]) -> None:
         """Report again at the control plane's request; ``hasten`` runs a collector at once."""
         if about == "policy":
-            self._reported = False
+            self._reported, self._token_due = False, 0.0
             self._wakeup.set()
             return
-        for user in self._users:
-            if getattr(user, "name", "") == about:
-                user.renew(self._context)
+        self._renew(about)
         hasten(about)
+
+    def _renew(self, name: str) -> None:
+        for user in self._users:
+            if getattr(user, "name", "") == name:
+                user.renew(self._context)
 
     async def run(self) -> None:
         """Poll and report until cancelled; the first reading after a start already has the policy."""
@@ -104,9 +116,36 @@ class PolicyWatch:
             if self._wakeup.is_set():
                 self._wakeup.clear()
                 await self._settle()
-            self.refresh()
+            # An order may be waiting for a changed policy, so the token is then read in the next round.
+            if not self.refresh() and self._clock() >= self._token_due:
+                await self._refresh_token()
             if not self._reported:
                 await self._report()
+
+    async def _refresh_token(self) -> None:
+        self._token_due = self._clock() + TOKEN_INTERVAL
+        try:
+            async with asyncio.timeout(TOKEN_DEADLINE):
+                token = await self._read_token()
+        except (MachineError, TimeoutError) as error:
+            self._token_due = self._clock() + TOKEN_RETRY
+            token = JobToken(state="unknown", reason=(str(error) or "They were not read in time.")[:1024])
+        if token != self._context.job_token:
+            self._context, self._reported = replace(self._context, job_token=token), False
+            self._renew("metrics")
+
+    async def _read_token(self) -> JobToken:
+        """Read the privileges with the agent's own token: the helper has the secret, but no network."""
+        machine, access = self._context.machine, self._context.proxmox
+        if not self._helper:
+            return await machine.do(ReadPrivileges(access=access)) if access else JobToken(state="missing")
+        token_id = (await machine.do(DescribeHelper())).job_token_id
+        if token_id == "":
+            return JobToken(state="missing")
+        if token_id is None or access is None:
+            reason = "The helper is of an older release." if access else "The agent does not read Proxmox VE."
+            return JobToken(state="unknown", reason=reason)
+        return await machine.do(ReadPrivileges(access=access, token_id=token_id))
 
     async def _settle(self) -> None:
         """Wait until a file that is being written can be read."""
@@ -115,7 +154,7 @@ class PolicyWatch:
             await asyncio.sleep(min(SETTLED, max(0.0, changed + SETTLED - self._clock())))
 
     async def _report(self) -> None:
-        report = policy.report(self._context.policy, self._context.policy_file)
+        report = policy.report(self._context.policy, self._context.policy_file, self._context.job_token)
         try:
             await self._context.client.request("POST", PATH, body=report, tries=1, waits=False)
         except Rejected as error:
@@ -125,6 +164,11 @@ class PolicyWatch:
             log.info("event=policy_untold reason=%r", error.message)
             return
         self._reported = True
+
+
+def _warn(rules: policy.Policy) -> None:
+    if rules.warning:
+        log.warning("event=policy_doubtful reason=%r", rules.warning)
 
 
 def _stat(path: str) -> tuple[tuple[str, int, int, int], float]:

@@ -64,6 +64,8 @@ def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
         "enrolled": agent.get("enrolled_at"),
         "can do": agent.get("features"),
         "policy": allowed(agent.get("policy")),
+        "warning": (agent.get("policy") or {}).get("warning"),
+        "job token": ((agent.get("policy") or {}).get("job_token") or {}).get("state"),
         "resting": describe_pause(agent),
     }
 

@@ -5,6 +5,7 @@ Exit codes of ``check``: 0 allowed, 1 refused, 2 invalid file or arguments.
 
 import argparse
 import json
+import sys
 from dataclasses import asdict
 from datetime import datetime
 from typing import Any, get_args
@@ -48,6 +49,8 @@ def show_policy(settings: Settings, dependencies: Dependencies, options: argpars
         return 0
     path = find(settings.policy_file)
     policy = load(path)
+    if policy.warning:
+        print(f"{path}: {policy.warning}", file=sys.stderr)
     if options.action == "check":
         return _check(policy, path, dependencies.now(), options)
     found = _described(policy, path, dependencies)
@@ -133,7 +136,7 @@ def _described(policy: Policy, path: str, dependencies: Dependencies) -> dict[st
     changes = patches or bool(policy.operations - {PATCH, INVESTIGATION})
     change = times.change(now) if changes and times is not None else None
     return {
-        **asdict(report(policy, path)),
+        **{name: value for name, value in asdict(report(policy, path)).items() if name != "job_token"},
         "changes_allowed_now": changes and (times is None or times.allow(now)),
         "until": stamp(change) if change is not None else None,
     }

@@ -1,6 +1,7 @@
 """The fixed set of verbs, and their dispatch within the helper."""
 
 import logging
+from dataclasses import replace
 from functools import partial
 
 from nanny_ops.helper.authorizer import Authorizer, check_update
@@ -47,7 +48,7 @@ class Catalogue:
             case StartJob() | GetJob() | CancelJob() | DeleteJob():
                 return self._jobs.do(verb)
             case DescribeHelper():
-                return self._authorizer.describe()
+                return replace(self._authorizer.describe(), job_token_id=self._jobs.token_id())
             case LearnKeys(keys=offered):
                 return self._authorizer.learn(offered)
             case RunStep():

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import re
 import threading
 import zlib
 from collections.abc import Callable
@@ -12,6 +13,7 @@ from nanny_ops.helper.authorizer import Authorizer, check_id
 from nanny_ops.machine.earlier_jobs import adopt
 from nanny_ops.machine.job import get_state
 from nanny_ops.machine.perform_job import perform_job
+from nanny_ops.machine.procedure import access
 from nanny_ops.machine.verbs import DeleteJob, GetJob, Job, JobPhase, JobState, JobVerb, StartJob
 
 log = logging.getLogger(__name__)
@@ -19,6 +21,7 @@ log = logging.getLogger(__name__)
 MAX_JOBS = 256
 #: Number of striped locks: verbs of one job are serialized and rarely wait for another job's.
 LOCKS = 64
+_TOKEN_ID = re.compile(r"[^!=\s]+@[^!=\s]+![^=\s]+(?==)")
 _FINAL_PHASES = frozenset({JobPhase.DONE, JobPhase.LOST})
 #: Modes that let the daemon read a job's two outputs, by name, and nothing else.
 _FOLDER_MODE, _OUTPUT_MODE = 0o710, 0o640
@@ -93,6 +96,12 @@ class JobVerbs:
             raise VerbRefused(error.message) from error
         except OSError as error:
             raise MachineError(f"A job's files cannot be used: {error.strerror}.") from error
+
+    def token_id(self) -> str:
+        """Return the ID of the jobs' API token, never its secret; empty if they have none. Raises MachineError."""
+        stored = access.read(self._jobs_dir)
+        found = stored and _TOKEN_ID.match(stored.access.token)
+        return found[0] if found else ""
 
     def _change(self, verb: JobVerb, job_id: str) -> JobState:
         state = adopt(self._jobs_dir, job_id) or get_state(self._jobs_dir, job_id)

@@ -8,6 +8,7 @@ from nanny_ops.machine.perform_job import perform_job
 from nanny_ops.machine.perform_step import perform_step
 from nanny_ops.machine.perform_update import perform_update
 from nanny_ops.machine.proxmox.client import Client
+from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.update_verbs import (
     ConfirmUpdate,
@@ -30,12 +31,14 @@ from nanny_ops.machine.verbs import (
     ProxmoxAccess,
     ProxmoxReading,
     ReadMetrics,
+    ReadPrivileges,
     ReadProxmox,
     RunStep,
     StartJob,
     Verb,
     VerifySignature,
 )
+from nanny_ops.protocol.policy import JobToken
 
 #: One meter for the process: it remembers the last reading of the CPU.
 _METER = metrics.Meter()
@@ -52,6 +55,8 @@ def perform(verb: Verb | UpdateVerb | TryUpdate, *, jobs_dir: Path) -> Answer | 
             return _METER.read(host.describe(metrics.addresses()))
         case ReadProxmox():
             return _read_proxmox(verb)
+        case ReadPrivileges():
+            return _read_privileges(verb)
         case VerifySignature():
             return signature.verify(verb)
         case RunStep() | DescribeTracing():
@@ -62,6 +67,12 @@ def perform(verb: Verb | UpdateVerb | TryUpdate, *, jobs_dir: Path) -> Answer | 
             return staging.self_test(verb)
         case LookUpdate() | StageUpdate() | SwitchUpdate() | ConfirmUpdate() | EndUpdate():
             return perform_update(verb)
+
+
+def _read_privileges(verb: ReadPrivileges) -> JobToken:
+    with Client(verb.access) as api:
+        paths = api.get("access/permissions", **({"userid": verb.token_id} if verb.token_id else {}))
+    return Permissions(paths if isinstance(paths, dict) else {}).to_job_token()
 
 
 def _read_proxmox(order: ReadProxmox) -> ProxmoxReading:

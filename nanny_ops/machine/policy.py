@@ -2,18 +2,18 @@
 
 import re
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from datetime import datetime
 from pathlib import Path
 from typing import Any, get_args
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.machine.times import Times
-from nanny_ops.machine.times import parse as parse_times
-from nanny_ops.protocol import toml_file
+from nanny_ops.protocol import text_file, toml_file
 from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
-from nanny_ops.protocol.policy import PolicyReport
+from nanny_ops.protocol.policy import JobToken, PolicyReport
+from nanny_ops.protocol.times import Times
+from nanny_ops.protocol.times import parse as parse_times
 
 HOST = "host"
 #: Default path of the policy file.
@@ -26,6 +26,11 @@ USUAL_OPERATIONS = frozenset({PATCH, INVESTIGATION})
 ANY_KEY, OFFLINE = "control-plane", "offline"
 #: Maximum signature threshold.
 MAX_SIGNERS = 16
+#: A failed redirection or a full disk leaves an empty file too. One with a comment is taken to be meant.
+EMPTY = (
+    "The policy file is empty, which allows all patches. "
+    'If that is meant, write operations = ["patch", "investigation"].'
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,6 +55,8 @@ class Policy:
     dry_runs_anytime: bool = True
     #: Whether the agent may start the orders of its signed schedule while it cannot reach the control plane.
     offline_windows: bool = False
+    #: A remark on the file; not one of its keys.
+    warning: str = field(default="", compare=False)
 
     @property
     def requires_signatures(self) -> bool:
@@ -119,9 +126,10 @@ def load(path: str) -> Policy:
     """
     if not path:
         return READING
-    known = {field.name for field in fields(Policy)}
+    known = {key.name for key in fields(Policy)} - {"warning"}
     try:
-        table = toml_file.read(Path(path).read_bytes(), known)
+        content = Path(path).read_bytes()
+        table = toml_file.read(content, known)
     except (OSError, ValueError) as error:
         raise SettingsError(f"The policy file {path} cannot be read: {error}") from error
     for key in table:
@@ -132,10 +140,10 @@ def load(path: str) -> Policy:
         values["times"] = _times(path, values["times"], values.get("time_zone", ""))
     elif "time_zone" in values:
         raise SettingsError(f"'time_zone' in {path} has no effect without 'times'.")
-    return Policy(**values)
+    return Policy(**values, warning="" if text_file.decode(content).strip() else EMPTY)
 
 
-def report(policy: Policy, path: str) -> PolicyReport:
+def report(policy: Policy, path: str, job_token: JobToken | None = None) -> PolicyReport:
     """Return a policy as it is reported."""
     return PolicyReport(
         file=path,
@@ -150,6 +158,8 @@ def report(policy: Policy, path: str) -> PolicyReport:
         time_zone=policy.time_zone,
         dry_runs_anytime=policy.dry_runs_anytime,
         offline_windows=policy.offline_windows,
+        warning=policy.warning,
+        job_token=job_token,
     )
 
 

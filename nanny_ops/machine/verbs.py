@@ -14,7 +14,7 @@ from nanny_ops.protocol.diagnosis import DiagnosticStep, Scope, StepResults
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, Step
-from nanny_ops.protocol.policy import PolicyReport
+from nanny_ops.protocol.policy import JobToken, PolicyReport
 from nanny_ops.protocol.prune import Doomed, Removal
 from nanny_ops.protocol.signature import SigningKey
 
@@ -100,6 +100,15 @@ class ReadProxmox:
     seconds: float = 90.0
     #: Whether to check the API token's permissions again, and retry everything that was forbidden.
     doubts_rights: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReadPrivileges:
+    """Get the privileges of the jobs' API token; Proxmox VE shows those of another token to an auditor."""
+
+    access: ProxmoxAccess
+    #: ``user@realm!name``; empty for the token of ``access``.
+    token_id: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -316,6 +325,8 @@ class HelperFacts:
     keys_from: str
     policy: PolicyReport | None
     problem: str = ""
+    #: The ID of the jobs' API token, without its secret; empty if there is none, None from an older helper.
+    job_token_id: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -374,5 +385,5 @@ JobVerb = StartJob | GetJob | CancelJob | DeleteJob
 HelperVerb = JobVerb | DescribeHelper | LearnKeys | RunStep | DescribeTracing
 HelperAnswer = JobState | HelperFacts | KeysLearned | StepResults | TracingFacts
 #: The verbs that the calling process executes if there is no helper.
-Verb = DescribeHost | ReadMetrics | ReadProxmox | VerifySignature | JobVerb | RunStep | DescribeTracing
-Answer = HostFacts | MetricsReading | ProxmoxReading | SignatureCheck | JobState | StepResults | TracingFacts
+Verb = DescribeHost | ReadMetrics | ReadProxmox | ReadPrivileges | VerifySignature | JobVerb | RunStep | DescribeTracing
+Answer = HostFacts | MetricsReading | ProxmoxReading | JobToken | SignatureCheck | JobState | StepResults | TracingFacts

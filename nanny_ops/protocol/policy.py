@@ -1,13 +1,41 @@
 """The policy of a machine as its agent reports it; the control plane can read it, but not change it."""
 
-from dataclasses import dataclass
-from typing import Annotated
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
 #: Maximum number of entries in a list of a policy.
 MAX_WORDS = 4096
 Words = Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_WORDS)]
+#: The privileges of Proxmox VE that jobs use, beside those for reading.
+JOB_PRIVILEGES = (
+    "Datastore.AllocateSpace",
+    "VM.Audit",
+    "VM.Backup",
+    "VM.GuestAgent.Unrestricted",
+    "VM.Monitor",
+    "VM.PowerMgmt",
+    "VM.Snapshot",
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobToken:
+    """The API token with which jobs protect, start and reach guests; ``reason`` says why it is ``unknown``.
+
+    ``privileges`` has those that jobs use, by path. ``/vms`` and ``/storage`` stand for all below them that are not
+    listed.
+    """
+
+    state: Literal["known", "missing", "unknown"]
+    reason: Annotated[str, MaxLen(1024)] = ""
+    privileges: Annotated[dict[Annotated[str, MaxLen(255)], Words], MaxLen(MAX_WORDS)] = field(default_factory=dict)
+
+    def lacks(self, path: str, *privileges: str) -> bool:
+        """Return whether a known token has none of these privileges on a path such as ``/vms/101``."""
+        held = self.privileges.get(path, self.privileges.get(path.rpartition("/")[0], []))
+        return self.state == "known" and set(privileges).isdisjoint(held)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,3 +57,7 @@ class PolicyReport:
     time_zone: Annotated[str, MaxLen(64)] = ""
     dry_runs_anytime: bool = True
     offline_windows: bool = False
+    #: Why the file may not say what its owner means.
+    warning: Annotated[str, MaxLen(1024)] = ""
+    #: Null if the agent does not report it.
+    job_token: JobToken | None = None

@@ -5,9 +5,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.verbs import (
     CancelJob,
     DeleteJob,
+    DescribeHelper,
     DescribeHost,
     GetJob,
     HostFacts,
@@ -16,6 +18,7 @@ from nanny_ops.machine.verbs import (
     JobState,
     MetricsReading,
     ReadMetrics,
+    ReadPrivileges,
     ReadProxmox,
     StartJob,
 )
@@ -89,6 +92,8 @@ class FakeMachineClient:
     def _job(self, verb: Any) -> JobState:
         if isinstance(verb, ReadProxmox):
             raise AssertionError("no Proxmox reading was prepared")
+        if isinstance(verb, ReadPrivileges | DescribeHelper):
+            raise MachineError("No answer was prepared.")
         if isinstance(verb, StartJob):
             self._start(verb)
         job_id = verb.job_id

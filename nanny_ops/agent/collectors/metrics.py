@@ -29,11 +29,11 @@ class Metrics:
     def __init__(self, context: Context) -> None:
         """Store the context."""
         self._machine, self._now, self._agent_id = context.machine, context.now, context.agent_id
-        self._policy, self._policy_file, self._readings = context.policy, context.policy_file, 0
+        self.renew(context)
 
     def renew(self, context: Context) -> None:
         """Report another policy from now on."""
-        self._policy, self._policy_file, self._readings = context.policy, context.policy_file, 0
+        self._policy, self._readings = policy.report(context.policy, context.policy_file, context.job_token), 0
 
     async def collect(self) -> list[Reading]:
         """Return one reading. Raises MachineError."""
@@ -54,7 +54,7 @@ class Metrics:
     def _due_policy(self) -> PolicyReport | None:
         """Return the effective policy with the first reading and periodically afterwards."""
         self._readings += 1
-        return policy.report(self._policy, self._policy_file) if self._readings % POLICY_INTERVAL == 1 else None
+        return self._policy if self._readings % POLICY_INTERVAL == 1 else None
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
         """Return all readings: host metrics need no response."""

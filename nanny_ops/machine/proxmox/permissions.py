@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from nanny_ops.protocol.policy import JOB_PRIVILEGES, MAX_WORDS, JobToken
+
 #: Role for everything that the collector reads, except guest agents and pending updates.
 ROLE = "PVEAuditor"
 
@@ -40,6 +42,19 @@ class Permissions:
         narrow = (permissions for place, permissions in self._paths.items() if place.startswith(path.rstrip("/") + "/"))
         wide = self._inherits(path, privilege)
         return "" if wide and all(privilege in permissions for permissions in narrow) else privilege
+
+    def to_job_token(self) -> JobToken:
+        """Return the privileges that jobs use, with a path of its own for each guest and storage that differs."""
+        wide = {root: [name for name in JOB_PRIVILEGES if self._inherits(root, name)] for root in ("/vms", "/storage")}
+        narrow = {
+            path: held
+            for path in self._paths
+            if (root := path.rpartition("/")[0]) in wide
+            and (held := [name for name in JOB_PRIVILEGES if self._holds(path, name)]) != wide[root]
+        }
+        if len(wide) + len(narrow) > MAX_WORDS:
+            return JobToken(state="unknown", reason=f"It has privileges on more than {MAX_WORDS} paths.")
+        return JobToken(state="known", privileges=wide | narrow)
 
     def _holds(self, path: str, privilege: str) -> bool:
         if path in self._paths:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,10 @@ import pytest
 from nanny_ops.agent import policy_watch
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.policy_watch import PATH, PolicyWatch
+from nanny_ops.errors import HelperAway
 from nanny_ops.machine import policy
+from nanny_ops.machine.verbs import DescribeHelper, HelperFacts, ProxmoxAccess, ReadPrivileges
+from nanny_ops.protocol.policy import JobToken
 from tests.fakes.control_plane import FakeControlPlane, make_context, refuse
 from tests.fakes.machine_client import FakeMachineClient
 
@@ -143,3 +147,32 @@ def test_proxmox_is_read_anew_when_somebody_wants_to_know(owner: Owner) -> None:
     hastened: list[str] = []
     owner.watch.on_question("proxmox", hastened.append)
     assert (len(owner.user.given), hastened) == (1, ["proxmox"])
+
+
+def test_a_file_that_became_empty_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    owner = Owner(tmp_path, 'operations = ["patch", "investigation"]\n')
+    owner.write("")
+    owner.now += 2
+    assert owner.watch.refresh()
+    assert caplog.text.count("The policy file is empty") == 1
+
+
+@pytest.mark.parametrize(
+    ("token_id", "state"), [("job@pve!a", "known"), ("", "missing"), (None, "unknown"), (HelperAway("No."), "unknown")]
+)
+def test_the_token_of_the_helper_is_reported_with_the_policy(
+    owner: Owner, tmp_path: Path, token_id: Any, state: str
+) -> None:
+    def describe(_verb: DescribeHelper) -> HelperFacts:
+        if isinstance(token_id, HelperAway):
+            raise token_id
+        return HelperFacts(version="1", protocol=1, keys=[], keys_from="", policy=None, job_token_id=token_id)
+
+    machine, owner.user.name = FakeMachineClient(tmp_path), "metrics"
+    machine.answers[DescribeHelper] = describe
+    machine.answers[ReadPrivileges] = lambda verb: JobToken(state="known" if verb.token_id == token_id else "unknown")
+    context = replace(owner.context, machine=machine, proxmox=ProxmoxAccess(url="https://127.0.0.1:9", token="t"))
+    owner.watch = PolicyWatch(context, str(owner.file), [owner.user], lambda: owner.now, helper=True)
+    owner.live(lambda: owner.watch.on_question("policy", lambda _name: None), 1)
+    assert owner.told()[0]["job_token"]["state"] == state
+    assert [given.job_token and given.job_token.state for given in owner.user.given] == [state]

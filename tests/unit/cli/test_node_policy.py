@@ -109,3 +109,10 @@ def test_a_command_belongs_to_an_investigation(tmp_path: Path, target: str, reas
     options = node.build_parser().parse_args(["policy", "check", "--command", "df", "--target", target])
     found = refusal(load_policy(str(tmp_path / "policy.toml")), NOON, options)
     assert (reason in found, bool(found)) == (True, bool(reason))
+
+
+@pytest.mark.parametrize(("text", "warns"), [("", True), ("\ufeff\r\n", True), ("# all patches\n", False)])
+def test_an_empty_file_allows_patches_with_a_warning(tmp_path: Path, capsys: Any, text: str, warns: bool) -> None:
+    _, found = show(tmp_path, capsys, text)
+    assert (found["changes_allowed_now"], found["operations"]) == (True, ["investigation", "patch"])
+    assert ("is empty, which allows all patches" in found["warning"]) == warns

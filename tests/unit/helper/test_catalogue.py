@@ -12,6 +12,7 @@ from nanny_ops.machine.verbs import (
     DescribeHelper,
     DescribeTracing,
     GetJob,
+    HelperFacts,
     HelperVerb,
     LearnKeys,
     ScriptJob,
@@ -42,6 +43,8 @@ class Part:
             self.asked.append(name)
             if self.forbids:
                 raise VerbRefused("No.")
+            if name == "describe":
+                return HelperFacts(version="1", protocol=1, keys=[], keys_from="", policy=None)
             return values[0] if name == "authorize_step" else name
 
         return ask
@@ -52,7 +55,7 @@ def test_no_verb_is_forgotten() -> None:
     authorizer, jobs = Part(), Part()
     catalogue = Catalogue(authorizer, jobs)  # type: ignore[arg-type]
     assert all(catalogue.do(verb) is not None for verb in VERBS)
-    assert jobs.asked == ["do"] * 4
+    assert jobs.asked == ["do"] * 4 + ["token_id"]
     assert authorizer.asked == ["describe", "learn", "authorize_step"]
 
 

@@ -17,6 +17,7 @@ from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.job import start
 from nanny_ops.machine.job_store import seal, write_result
 from nanny_ops.machine.perform_job import perform_job
+from nanny_ops.machine.procedure import access
 from nanny_ops.machine.verbs import (
     CancelJob,
     DeleteJob,
@@ -25,6 +26,7 @@ from nanny_ops.machine.verbs import (
     JobResult,
     JobState,
     JobVerb,
+    ProxmoxAccess,
     PruneJob,
     RebootJob,
     ScriptJob,
@@ -230,3 +232,12 @@ def test_a_list_that_cannot_be_read_says_so(tmp_path: Path) -> None:
         assert "a" in CompletedJobs(tmp_path / "begun")
     with pytest.raises(MachineError, match="cannot be written"):
         CompletedJobs(tmp_path / "none" / "begun").add("a")
+
+
+@pytest.mark.parametrize(("token", "told"), [("job@pve!a=secret", "job@pve!a"), ("secret", ""), (None, "")])
+def test_the_daemon_learns_the_id_of_the_token_and_never_its_secret(
+    tmp_path: Path, token: str | None, told: str
+) -> None:
+    stored = access.JobAccess(access=ProxmoxAccess(url="https://127.0.0.1:9", token=token)) if token else None
+    access.write(tmp_path / "jobs", stored)
+    assert JobVerbs(tmp_path / "jobs", None, CompletedJobs(tmp_path / "begun"), 0).token_id() == told  # type: ignore[arg-type]

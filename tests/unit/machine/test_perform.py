@@ -19,6 +19,7 @@ from nanny_ops.machine.verbs import (
     MetricsReading,
     ProxmoxAccess,
     ReadMetrics,
+    ReadPrivileges,
     ReadProxmox,
     RunStep,
     ScriptJob,
@@ -71,7 +72,7 @@ def test_a_dead_proxmox_is_told_with_the_fix(tmp_path):
 
 def test_no_verb_is_forgotten():
     tried = {DescribeHost, ReadMetrics, ReadProxmox, VerifySignature, StartJob, GetJob, CancelJob, DeleteJob}
-    assert set(get_args(Verb)) == tried | {RunStep, DescribeTracing}
+    assert set(get_args(Verb)) == tried | {ReadPrivileges, RunStep, DescribeTracing}
 
 
 def test_a_command_and_the_tracers(tmp_path):
