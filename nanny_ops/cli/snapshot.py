@@ -34,6 +34,8 @@ COLUMNS: dict[str, Column] = {
 }
 REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
+#: Reasons for which a snapshot stays although it should go.
+OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown"})
 HOURS = {"h": 1, "d": 24, "w": 168}
 _AGE = re.compile(r"(\d{1,6})([hdw]?)")
 Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only for this guest: number, name or id.")]
@@ -99,7 +101,8 @@ def prune(
         show_one(asdict(response), as_json=True)
     else:
         _print_pruning(response)
-    if watch and any(order.outcome not in GOOD for order in response.orders):
+    refused = any(snapshot.why in OBSTACLES for snapshot in response.spared)
+    if watch and (refused or any(order.outcome not in GOOD for order in response.orders)):
         raise typer.Exit(1)
 
 
@@ -142,6 +145,8 @@ def _print_pruning(response: Pruning) -> None:
     rows = [row for order in response.orders for row in _removals(order, dry=response.dry)]
     if rows:
         show(rows, REMOVALS, as_json=False, title="Would go" if response.dry else "Snapshots")
+    elif response.spared:
+        typer.echo(f"Nothing {'would be' if response.dry else 'is'} removed: the snapshots that are due have to stay.")
     else:
         typer.echo("There is nothing to remove.")
     if response.spared:

@@ -50,3 +50,12 @@ def test_each_snapshot_and_what_stays_are_told(capsys: pytest.CaptureFixture[str
     assert "in_use" in said
     _print_pruning(Pruning(dry=True, keep=1, older_than_hours=None, orders=[], spared=[]))
     assert "nothing to remove" in capsys.readouterr().out
+
+
+def test_a_refused_removal_is_not_called_nothing_to_remove(capsys: pytest.CaptureFixture[str]) -> None:
+    spared = KeptSnapshot(snapshot_id="s", name="nanny-9", vmid="100", why="refused", reason="The policy forbids it.")
+    _print_pruning(Pruning(dry=False, keep=0, older_than_hours=None, orders=[], spared=[spared]))
+    said = capsys.readouterr().out
+    assert "nothing to remove" not in said
+    assert "Nothing is removed" in said
+    assert "The policy forbids it." in said
