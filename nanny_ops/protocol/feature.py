@@ -16,6 +16,8 @@ Features = Annotated[list[Feature], MaxLen(64)]
 SCRIPT_OPTIONS = "script-options"
 #: Creates a snapshot or backup before a patch, and rolls back.
 PROTECTION = "protection"
+#: Creates a backup on the storage of the order where a preferred snapshot is not possible.
+BACKUP_FALLBACK = "backup-fallback"
 #: Runs hooks before and after a patch.
 HOOKS = "hooks"
 #: Runs probes after a patch, after a bake time.
@@ -49,6 +51,7 @@ QUESTIONS = "questions"
 FEATURES: dict[str, str] = {
     SCRIPT_OPTIONS: "dist_upgrade, autoremove, conffiles, lock_timeout_seconds and repair",
     PROTECTION: "protect",
+    BACKUP_FALLBACK: "backup_storage with prefer-snapshot, which other agents ignore",
     HOOKS: "hooks",
     PROBES: "probes and bake_seconds",
     DRY_RUN_PROBES: "probes of a rollout after a reboot or the bake time",
@@ -67,6 +70,7 @@ ANNOUNCED: tuple[str, ...] = (
     *get_args(Kind),
     SCRIPT_OPTIONS,
     PROTECTION,
+    BACKUP_FALLBACK,
     HOOKS,
     PROBES,
     DRY_RUN_PROBES,

@@ -3,6 +3,7 @@
 If the plan requires protection and it is not possible, the job ends before its script.
 """
 
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -18,6 +19,7 @@ from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.snapshot import description
+from nanny_ops.protocol.volume import backup_gap
 
 #: Free bytes that a storage needs for a snapshot, which grows with every change.
 MIN_FREE_BYTES = 1024**3
@@ -40,8 +42,30 @@ def protect(context: JobContext) -> str:
     try:
         return _back_up(context, context.pve) if requested == "require-backup" else _snapshot(context, context.pve)
     except ProxmoxError as error:
-        task = error.details.get("upid")
-        return _continue_unprotected(context, error.message, upid=task.text if isinstance(task, Upid) else "")
+        if requested == "prefer-snapshot" and context.plan.backup_storage:
+            return _back_up_instead(context, context.pve, error.message)
+        return _continue_unprotected(context, error.message, upid=_task_of(error))
+
+
+def _task_of(error: ProxmoxError) -> str:
+    task = error.details.get("upid")
+    return task.text if isinstance(task, Upid) else ""
+
+
+def _back_up_instead(context: JobContext, pve: PveGuest, why_no_snapshot: str) -> str:
+    """Create a backup in place of a snapshot; a recent one counts only if that fails. Raises StepFailed, Skip."""
+    try:
+        done = _create_backup(context, pve)
+    except ProxmoxError as error:
+        why_no_snapshot = f"{why_no_snapshot} No backup could be created: {error.message}"
+        done = ""
+        with suppress(ProxmoxError):  # the failure of the new backup is the one to report
+            done = _use_recent_backup(context, pve)
+        if not done:
+            return _continue_unprotected(context, why_no_snapshot, upid=_task_of(error))
+    context.journal.note(protection_remark=f"No snapshot was possible. {done}")
+    context.notes.append(f"A backup stands in for the snapshot; it is not restored automatically. {why_no_snapshot}")
+    return f"{why_no_snapshot} {done}"
 
 
 def get_protection(context: JobContext) -> Protection | None:
@@ -134,14 +158,26 @@ def _check_storage(pve: PveGuest, storage: str, label: str) -> None:
 
 def _back_up(context: JobContext, pve: PveGuest) -> str:
     """Find a valid recent backup, or create one. Raises StepFailed, ProxmoxError."""
-    newest = _find_backup(context, pve) if context.plan.backup_max_age_hours else None
-    if newest is not None:
-        _note_backup(context, newest)
-        return f"Backup {newest['volid']} is recent enough."
+    if recent := _use_recent_backup(context, pve):
+        return recent
     if not context.plan.backup_storage:
         hours = context.plan.backup_max_age_hours
         reason = f"There is no backup from the last {hours} hours, and the order names no storage for a new one"
         return _continue_unprotected(context, f"{reason} (backup_storage, --backup-storage).")
+    return _create_backup(context, pve)
+
+
+def _use_recent_backup(context: JobContext, pve: PveGuest) -> str:
+    """Take a recent backup as the protection; empty if there is none. Raises ProxmoxError."""
+    newest = _find_backup(context, pve) if context.plan.backup_max_age_hours else None
+    if newest is None:
+        return ""
+    gap = _note_backup(context, pve, newest)
+    return f"Backup {newest['volid']} is recent enough. {gap}".strip()
+
+
+def _create_backup(context: JobContext, pve: PveGuest) -> str:
+    """Create a backup on the storage of the plan. Raises StepFailed, ProxmoxError."""
     _check_storage(pve, context.plan.backup_storage, "a backup")
     backup.check_limit(pve.api, pve.find(), context.plan.backup_storage)
     created = backup.dump(
@@ -156,12 +192,12 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
     newest = _find_new_backup(pve, context.plan.backup_storage, created)
     if newest is None:
         message = f"vzdump succeeded, but storage {context.plan.backup_storage} lists no new backup."
-        return _continue_unprotected(context, message, upid=created.upid)
-    _note_backup(context, newest, ours=True, upid=created.upid)
+        raise ProxmoxError(message, upid=Upid.parse(created.upid))
+    gap = _note_backup(context, pve, newest, ours=True, upid=created.upid)
     remark = (
         " The guest was suspended meanwhile, because its storage does not support snapshots." if created.frozen else ""
     )
-    return f"Backup {newest['volid']} was created.{remark}"
+    return f"Backup {newest['volid']} was created.{remark} {gap}".strip()
 
 
 def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
@@ -211,10 +247,17 @@ def _note(context: JobContext, **values: str | bool) -> None:
     context.journal.note(protection={name: value for name, value in values.items() if value != ""})
 
 
-def _note_backup(context: JobContext, entry: dict[str, Any], **more: str | bool) -> None:
+def _note_backup(context: JobContext, pve: PveGuest, entry: dict[str, Any], **more: str | bool) -> str:
+    """Record a backup as the protection; return which data of the guest is not in it."""
     volume = str(entry["volid"])
     created_at = _stamp(entry["ctime"])
     _note(context, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=created_at, **more)
+    try:
+        gap = backup_gap(pve.api.get(f"{pve.find().path}/config"))
+    except ProxmoxError:
+        gap = "Whether mounted data is in the backup is unknown."
+    context.journal.note(protection_remark=gap)
+    return gap
 
 
 def _note_removed(context: JobContext, record: Record) -> None:

@@ -264,7 +264,9 @@ class Workflow:
             words.append(step.reason if step else "The guest may still be running, though it was stopped before.")
         if verdict.outcome not in GOOD and kept and kept.kind == "snapshot" and kept.kept:
             words.append(f"Snapshot {kept.name} is kept.")
-        return " ".join(words)
+        if self.context.journal.facts.get("script_begun"):
+            words.append(self.context.journal.facts.get("protection_remark", ""))
+        return " ".join(filter(None, words))
 
     def _left_by_cancel(self) -> list[str]:
         """Describe what a cancelled order has changed."""

@@ -101,3 +101,34 @@ def test_a_snapshot_that_may_be_half_made_keeps_its_record(tmp_path: Path) -> No
     with pytest.raises(StepFailed):
         protection.protect(context)
     assert len(context.records.of(101)) == 1
+
+
+INSTEAD = Plan(protect="prefer-snapshot", backup_storage="store", backup_max_age_hours=24)
+
+
+def test_a_backup_stands_in_for_a_preferred_snapshot_and_the_result_names_what_is_not_in_it(tmp_path: Path) -> None:
+    node = GuestNode(can_snapshot=False, conf={"mp0": "/srv/data,mp=/data"}, backups=[FRESH])
+    workflow = Play(tmp_path, INSTEAD, node).workflow()
+    verdict = workflow.run()
+    shield = workflow.report(verdict).protection
+    assert shield is not None
+    assert (verdict.outcome, shield.kind, shield.ours) == (Outcome.OK, "backup", True)
+    assert "No snapshot was possible." in verdict.reason
+    assert verdict.reason.endswith("The data of mp0 (/data) is not in the backup.")
+
+
+def test_no_backup_is_made_beside_a_snapshot_or_for_a_required_one(tmp_path: Path) -> None:
+    possible = Play(tmp_path, INSTEAD)
+    assert "Snapshot" in protection.protect(possible.context())
+    required = Play(tmp_path / "2", replace(INSTEAD, protect="require-snapshot"), GuestNode(can_snapshot=False))
+    with pytest.raises(StepFailed):
+        protection.protect(required.context())
+    assert ("POST", "nodes/pve1/vzdump") not in possible.node.calls + required.node.calls
+
+
+def test_if_the_backup_fails_too_a_recent_one_counts_or_both_causes_are_told(tmp_path: Path) -> None:
+    node = GuestNode(can_snapshot=False, faults={"vzdump": "job errors"})
+    with pytest.raises(Skip, match=r"does not support snapshots.*No backup could be created.*job errors"):
+        protection.protect(Play(tmp_path, INSTEAD, node).context())
+    node.backups.append(FRESH)
+    assert "recent enough" in protection.protect(Play(tmp_path / "2", INSTEAD, node).context())

@@ -1,0 +1,24 @@
+"""What the configuration of a guest says about its backups."""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+_MOUNT, _DISK = re.compile(r"mp\d+"), re.compile(r"(?:scsi|virtio|sata|ide)\d+")
+
+
+def backup_gap(config: Mapping[str, Any]) -> str:
+    """Return a sentence that names the mounts and disks that vzdump leaves out; empty if there are none.
+
+    It never saves bind mounts and devices of a container, and its other mount points only with ``backup=1``. It saves
+    the disks of a virtual machine unless they have ``backup=0``.
+    """
+    names = []
+    for key in sorted(key for key in config if config[key] and (_MOUNT.fullmatch(key) or _DISK.fullmatch(key))):
+        text = str(config[key])
+        options = dict(part.partition("=")[::2] for part in text.split(","))
+        if _MOUNT.fullmatch(key) and (text.startswith("/") or options.get("backup") not in {"1", "on", "yes", "true"}):
+            names.append(f"{key} ({options['mp']})" if options.get("mp") else key)
+        elif options.get("backup") in {"0", "off", "no", "false"} and options.get("media") != "cdrom":
+            names.append(key)
+    return f"The data of {', '.join(names)} is not in the backup." if names else ""
