@@ -10,7 +10,7 @@ from typing import Any, Literal
 from urllib.parse import urlsplit
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol import text_file, toml_file
+from nanny_ops.protocol import duration, text_file, toml_file
 from nanny_ops.protocol.token import AGENT_PREFIX
 
 Kind = Literal["url", "path", "text", "secret", "seconds", "count", "digest", "level"]
@@ -286,6 +286,8 @@ def _text(row: Setting, value: Any) -> str:
 def _number(row: Setting, value: Any) -> int:
     low, high = row.bounds
     written = value if isinstance(value, str) else str(value)
+    if row.kind == "seconds" and isinstance(value, str) and (seconds := duration.parse(value)) is not None:
+        written = str(seconds).removesuffix(".0")
     if isinstance(value, bool) or not re.fullmatch(r"[0-9]{1,12}", written.strip()) or not low <= int(written) <= high:
         raise SettingsError(f"{_label(row)} must be a whole number from {low} to {high}, not '{value}'.")
     return int(written)

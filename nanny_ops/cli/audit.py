@@ -30,7 +30,9 @@ BROKEN = 1
 @app.command("list")
 def list_entries(
     action: Annotated[str, typer.Option("--action", help="Only this action, such as patch.create.")] = "",
-    actor: Annotated[str, typer.Option("--actor", help="Only actions by this id.", callback=prefix_callback())] = "",
+    actor: Annotated[
+        str, typer.Option("--actor", help="Only actions by this e-mail, name or id.", callback=prefix_callback())
+    ] = "",
     resource: Annotated[
         str, typer.Option("--object", help="Only actions on this id.", callback=prefix_callback())
     ] = "",

@@ -9,7 +9,8 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli import layout
+from nanny_ops.cli import layout, repetition
+from nanny_ops.cli.duration import Duration
 from nanny_ops.cli.fast_types import with_fast_types
 from nanny_ops.cli.table import VIEW, View
 
@@ -61,6 +62,11 @@ class NounGroup(TyperGroup):
         """Return all options."""
         return with_fast_types(super().get_params(ctx))
 
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the options before the command; none loses a value."""
+        repetition.check_options(self, ctx, args)
+        return super().parse_args(ctx, args)
+
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text."""
         self.format_usage(ctx, formatter)
@@ -86,6 +92,11 @@ class NounCommand(TyperCommand):
         if any(getattr(param, "rich_help_panel", None) for param in self.params):
             params.append(_flag(params[-1], HELP_ALL, "", self._print_full_help))
         return with_fast_types(params)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the command line; no option loses a value."""
+        repetition.check_options(self, ctx, args)
+        return super().parse_args(ctx, args)
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text: common options first, then groups, as far as they fit a screen."""
@@ -156,6 +167,8 @@ def _is_typed(ctx: Any, name: str) -> bool:
 
 def _typed(option: Any, value: Any) -> str:
     values = value if isinstance(value, list | tuple) else [value]
+    if isinstance(parser := option.type_descriptor.parameter_info.parser, Duration):
+        values = [parser.write(value)]
     return option.opts[0] if option.is_flag else " ".join(f"{option.opts[0]} {item}" for item in values)
 
 
@@ -203,6 +216,8 @@ def entry(param: Any, ctx: Any) -> tuple[str, str]:
     """Return a parameter's syntax and its help text."""
     _, text = param.get_help_record(ctx)
     text = re.sub(r"; x>=\d+| *\[x>=\d+\]", "", re.sub(r"([\d.]+)<=x<=([\d.]+)", r"\1 to \2", text))
+    if isinstance(parser := param.type_descriptor.parameter_info.parser, Duration):
+        text = re.sub(r"(?<=\[default: )[\d.]+", lambda number: parser.write(float(number[0])), text)
     if param.param_type_name == "argument":
         return param.display_name_raw.strip("[]").upper(), text
     names = " / ".join(filter(None, (", ".join(param.opts), ", ".join(param.secondary_opts))))

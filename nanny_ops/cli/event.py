@@ -6,11 +6,15 @@ from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli import proxmox
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.list_follower import Every, Watched, tail
+from nanny_ops.cli.name_lookup import ALL
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, moment, show
 from nanny_ops.cli.value_format import label, written
+from nanny_ops.client import Client
+from nanny_ops.errors import NotFound
 
 app = Noun("Changes in the fleet.")
 #: Maximum number of new events per poll.
@@ -32,7 +36,7 @@ OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target"})
 @app.command("list")
 def list_events(
     kind: Annotated[str, typer.Option(help="Only this kind (guest.started) or group (guest, node, quorum).")] = "",
-    about: Annotated[str, typer.Option(help="Only about this object, such as lxc/101 or node/pve1.")] = "",
+    about: Annotated[str, typer.Option(help="Only about this guest or node, or an object such as lxc/101.")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,
@@ -40,6 +44,7 @@ def list_events(
 ) -> None:
     """List events, oldest first; --watch follows new ones."""
     with connect() as client:
+        about = _object(client, about)
 
         @cache
         def guests() -> dict[tuple[str, str], str]:
@@ -79,6 +84,21 @@ def format_detail(detail: dict[str, Any]) -> str:
         name, text = label(key), written(value, key).rstrip(".")
         words.append(f"{name} {value['from']} to {value['to']}" if change else f"{name} {text}")
     return ", ".join(words)
+
+
+def _object(client: Client, name: str) -> str:
+    """Return a guest or node as events name it. Raises NotFound, Conflict."""
+    if not name or "/" in name:
+        return name
+    if any(node["name"] == name for node in client.inventory("nodes", ALL)):
+        return f"node/{name}"
+    try:
+        guest = proxmox.pick(client.inventory("guests", ALL), name, proxmox.GUEST_NAMES, "guest")
+    except NotFound:
+        raise NotFound(
+            f"There is no guest or node '{name}'; write other objects as --json shows them: lxc/101."
+        ) from None
+    return f"{guest['kind']}/{guest['vmid']}"
 
 
 def _row(row: dict[str, Any], guests: Callable[[], dict[tuple[str, str], str]]) -> dict[str, Any]:

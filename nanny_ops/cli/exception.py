@@ -10,6 +10,7 @@ import typer
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
@@ -27,7 +28,7 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "made": Extra(("created_at", age)),
 }
-Key = Annotated[str, id_argument("HOLD", "package-exceptions")]
+Key = Annotated[str, id_argument("HOLD", "package-exceptions", text="The package, or the id of its hold.")]
 
 
 @app.command("add")
@@ -37,16 +38,19 @@ def add(
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
     agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
     guest: Annotated[str, typer.Option("--guest", "--vmid", help="Only on this guest: its number or name.")] = "",
-    days: Annotated[int, typer.Option(min=0, help="Days until it expires; 0 for never.")] = 0,
+    lifetime: Annotated[
+        int,
+        duration("Time until it expires; 0 for never.", "--expires-in", "--days", plain="d", high=100 * 366 * 86_400),
+    ] = 0,
     expires_at: Annotated[str, typer.Option(help="Expiry time (UTC, ISO 8601).")] = "",
     as_json: AsJson = False,
 ) -> None:
     """Hold a package in all orders that have not started; by default for the whole team."""
     if sum(map(bool, (tag, agent, guest))) > 1:
         raise SettingsError("Give one of --tag, --agent and --guest.")
-    if days and expires_at:
-        raise SettingsError("Give one of --days and --expires-at.")
-    until = stamp(now() + timedelta(days=days)) if days else expires_at
+    if lifetime and expires_at:
+        raise SettingsError("Give one of --expires-in (or --days) and --expires-at.")
+    until = stamp(now() + timedelta(seconds=lifetime)) if lifetime else expires_at
     with connect() as client:
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
         created = client.add_exception(body)

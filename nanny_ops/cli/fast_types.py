@@ -3,6 +3,7 @@
 from typing import Any
 
 from nanny_ops.cli import completion
+from nanny_ops.cli.duration import Duration
 
 
 class FastConverter:
@@ -22,6 +23,8 @@ class FastConverter:
         is_multiple = param.multiple or param.nargs == -1
         if value is None:
             return () if is_multiple else None
+        if isinstance(self._info.parser, Duration):
+            return self._info.parser(value)
         if self._info.parser is None:
             if is_multiple and self._kind == list[str] and isinstance(value, list | tuple) and _are_texts(value):
                 return list(value)

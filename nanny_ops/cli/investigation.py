@@ -12,6 +12,7 @@ from nanny_ops.cli import name_lookup
 from nanny_ops.cli.choice import OrderOutcome, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.name_lookup import ALL, Places
 from nanny_ops.cli.order import follow_order, show_orders, show_status, watch_order
 from nanny_ops.cli.prompt import confirm
@@ -46,10 +47,7 @@ def investigate(
     priority: Annotated[
         str, choice(get_args(Priority), "Priority, shown with the investigation", "--priority")
     ] = "medium",
-    timeout: Annotated[
-        int,
-        typer.Option(min=0, max=MAX_TIMEOUT, help="Seconds until a partial result; 0 for the server's default."),
-    ] = 0,
+    timeout: Annotated[int, duration("Time until a partial result; 0 for the server's default.", high=MAX_TIMEOUT)] = 0,
     watch: Annotated[bool, typer.Option("--watch", help="Wait for the diagnosis; exit code 1 if incomplete.")] = False,
     as_json: AsJson = False,
 ) -> None:

@@ -7,9 +7,13 @@ from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli.duration import duration
+
 Rows = list[dict[str, Any]]
 Watched = Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")]
-Every = Annotated[float, typer.Option("--every", min=0.5, max=3600, help="With --watch: seconds between two requests.")]
+Every = Annotated[
+    float, duration("With --watch: time between two requests.", "--every", low=0.5, high=3600, whole=False)
+]
 #: Keys that change by themselves.
 VOLATILE = frozenset({"updated_at", "freshness_seconds", "usage"})
 CLEAR = "\x1b[H\x1b[2J"

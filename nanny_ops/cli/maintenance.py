@@ -14,14 +14,14 @@ from nanny_ops.cli import patch_choice, patch_run
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.maintenance_option import PANEL
 from nanny_ops.cli.short_id import id_argument
 from nanny_ops.cli.table import AsJson, Limit, show, show_one
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.protocol.maintenance import MaintenanceAction
 from nanny_ops.protocol.rollout import RebootRule
 
-Key = Annotated[str, id_argument("MAINTENANCE", "maintenances")]
+Key = Annotated[str, id_argument("MAINTENANCE", "maintenances", text="A node's name, an id or a unique id prefix.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE", help="Names of the nodes.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
 #: Options of ``patch run`` that apply to a node.
@@ -57,8 +57,12 @@ class RawOptions(patch_run.RawOptions):
     ] = None
     parallel: option.Parallel = 2
     migration_timeout: option.MigrationTimeout = "2h"
-    reboot_timeout: Annotated[str, typer.Option(help="Timeout of a reboot.", rich_help_panel=PANEL)] = "15m"
-    max_wait: Annotated[str, typer.Option(help="Time to wait for a gate.", rich_help_panel=PANEL)] = "15m"
+    reboot_timeout: Annotated[
+        str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
+    max_wait: Annotated[
+        str, typer.Option(help="Time to wait for a gate.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
     until: Annotated[str, typer.Option(help="Time by which it must end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
 
 

@@ -18,4 +18,6 @@ AllowDowntime = Annotated[
 IgnoreServices = Annotated[
     bool, typer.Option("--ignore-services", help="Let members of a service be down together.", rich_help_panel=PANEL)
 ]
-MigrationTimeout = Annotated[str, typer.Option(help="Time to move the guests of a node.", rich_help_panel=PANEL)]
+MigrationTimeout = Annotated[
+    str, typer.Option(help="Time to move the guests of a node.", metavar="DURATION", rich_help_panel=PANEL)
+]

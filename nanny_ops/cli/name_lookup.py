@@ -6,7 +6,8 @@ from typing import Any
 
 from nanny_ops.cli.short_id import match
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NannyError, NotFound
+from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
+from nanny_ops.protocol.operation import parse_vmid
 
 ID = re.compile(r"\b(agent|cluster|team|guest|node)-(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|default)\b")
 #: A page size that covers all rows.
@@ -65,6 +66,15 @@ def find_agent(client: Client, name: str) -> dict[str, Any]:
     if len(found) > 1:
         raise Conflict(f"{len(found)} agents have the host name '{name}'; give an id from 'nanny-ops agent list'.")
     return found[0]
+
+
+def is_vmid(text: str) -> bool:
+    """Return whether the API takes a text as a guest's number; an empty one is the host."""
+    try:
+        parse_vmid(text)
+    except ValidationFailed:
+        return False
+    return True
 
 
 class Places:

@@ -66,6 +66,7 @@ from nanny_ops.machine.perform import perform
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.verbs import DescribeHost, HostFacts
+from nanny_ops.protocol.arguments import Parser
 from nanny_ops.protocol.enrollment import (
     DeviceAuthStart,
     Register,
@@ -84,7 +85,7 @@ USE_DAEMON_SECRETS = frozenset({"collect", "status"})
 UNITS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 
 
-class _Parser(argparse.ArgumentParser):
+class _Parser(Parser):
     def error(self, message: str) -> NoReturn:
         raise SettingsError(f"{message}\n{self.format_usage().rstrip()}")
 

@@ -7,7 +7,7 @@ from typing import Any
 #: Fields whose option has another name; if there are several, the one that was typed is used.
 OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
     "agent_id": ("--agent", "AGENT", "HOST"),
-    "expires_in": ("--minutes", "--days", "--hours"),
+    "expires_in": ("--expires-in", "--minutes", "--days", "--hours"),
     "hooks": ("--pre-hook", "--post-hook"),
     "max_uses": ("--uses",),
     "ranges": ("--from", "--vmid"),

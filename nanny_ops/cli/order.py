@@ -8,6 +8,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
+from nanny_ops.cli import repetition
 from nanny_ops.cli.choice import OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
@@ -47,7 +48,9 @@ OrderId = Annotated[str, id_argument("ORDER", "orders")]
 def run(
     kind: Annotated[str, typer.Argument(metavar="KIND", help=f"One of {', '.join(PLACEABLE)}.")],
     host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
-    guest: Annotated[str, typer.Option(help="The guest's number; without HOST, its node's agent is used.")] = "",
+    guest: Annotated[
+        str, typer.Option(help="The guest's number or name; without HOST, its node's agent is used.")
+    ] = "",
     fields: Annotated[
         list[str], typer.Option("--set", metavar="FIELD=VALUE", help="A field of the request; repeatable.")
     ] = [],  # noqa: B006
@@ -55,7 +58,7 @@ def run(
     as_json: AsJson = False,
 ) -> None:
     """Place an order for one host or guest."""
-    given = dict(map(read_field, fields))
+    given = repetition.to_fields("--set", map(read_field, fields))
     for name, argument in {"kind": "KIND", "agent_id": "HOST", **({"vmid": "--guest"} if guest else {})}.items():
         if name in given:
             raise SettingsError(f"Give it as {argument}, not by '--set {name}'.")

@@ -7,7 +7,7 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli import patch_batch, patch_run
+from nanny_ops.cli import patch_batch, patch_run, proxmox
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
@@ -42,7 +42,7 @@ def list_patches(
     agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: OrderStatus = "",
     outcome: OrderOutcome = "",
-    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only for this guest.")] = "",
+    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only for this guest: number or name.")] = "",
     mode: Annotated[str, choice(get_args(Mode), "Only in this mode")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
@@ -50,8 +50,8 @@ def list_patches(
     """List orders, newest first."""
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
-        filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "vmid": guest, "mode": mode}
-        found = [asdict(operation) for operation in client.patches(limit, **filters)]
+        filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
+        found = [asdict(patch) for patch in client.patches(limit, vmid=proxmox.to_vmid(client, guest), **filters)]
         if found and not as_json:
             places = Places(client, [row["target"] for row in found])
             found = [{**row, **places.of(row)} for row in found]

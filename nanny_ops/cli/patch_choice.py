@@ -2,7 +2,8 @@
 
 import re
 import shlex
-from collections.abc import Iterable
+import sys
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from nanny_ops.errors import SettingsError
@@ -30,6 +31,27 @@ def numbers(given: Iterable[str] | None) -> dict[str, Any]:
         else:
             raise SettingsError(f"'{word}' is not a guest ID or a range; write 100 or 100-120.")
     return {name: value for name, value in found.items() if value}
+
+
+def explain(select: Mapping[str, Any], order: Mapping[str, Any]) -> None:
+    """Say on stderr what the options mean that are often taken for something else."""
+    if select.get("nodes") and not select.get("kinds"):
+        nodes = select["nodes"]
+        print(
+            f"--node selects the guests on {', '.join(nodes)}. For the node itself add --kind host, or move its guests "
+            f"away first with: nanny-ops node patch {' '.join(nodes)}",
+            file=sys.stderr,
+        )
+    if (
+        select.get("updates") == "security"
+        and order["mode"] == "apply"
+        and not (order["security_only"] or order["only"])
+    ):
+        print(
+            "--security-updates selects the targets that have security updates, and all their updates are installed. "
+            "To install only security updates, give --security-only.",
+            file=sys.stderr,
+        )
 
 
 def hook(stage: str, text: str) -> dict[str, Any]:

@@ -11,14 +11,15 @@ from nanny_ops.cli import patch_choice as choice
 from nanny_ops.cli import proxmox
 from nanny_ops.cli.choice import choice as one_of
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.name_lookup import find_agent
+from nanny_ops.cli.duration import duration
+from nanny_ops.cli.name_lookup import find_agent, is_vmid
 from nanny_ops.cli.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.patch_view import follow
 from nanny_ops.cli.patch_wait import Waiter
 from nanny_ops.cli.short_id import prefix_callback
-from nanny_ops.cli.table import AsJson, show_one
+from nanny_ops.cli.table import AsJson, printable, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
+from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
 from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
 
@@ -40,21 +41,28 @@ class RawOptions:
     """Every option of the command, as typed."""
 
     agent: Annotated[str, typer.Option(help="The agent's host name or id; not needed with --guest.")] = ""
-    guest: Annotated[str, typer.Option("--guest", "--lxc", help="One guest: its number or name.")] = ""
+    guest: Annotated[Words, typer.Option("--guest", "--lxc", help="A guest's number or name; repeatable.")] = None
     vmid: Annotated[Words, typer.Option(help="Guests by number: 100, or 100-120.", rich_help_panel=TARGETS_PANEL)] = (
         None
     )
     name: Annotated[Words, typer.Option(help="By name; 'web*' is a pattern.", rich_help_panel=TARGETS_PANEL)] = None
     tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=TARGETS_PANEL)] = None
     pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=TARGETS_PANEL)] = None
-    node: Annotated[Words, typer.Option(help="On a node.", rich_help_panel=TARGETS_PANEL)] = None
+    node: Annotated[Words, typer.Option(help="The guests on a node, not the node.", rich_help_panel=TARGETS_PANEL)] = (
+        None
+    )
     cluster: Annotated[Words, typer.Option(help="In a cluster.", rich_help_panel=TARGETS_PANEL)] = None
     os: Annotated[Words, typer.Option(help="By distribution or family.", rich_help_panel=TARGETS_PANEL)] = None
     kind: Annotated[
         Words, one_of(("host", "lxc", "qemu"), "By kind (guests by default)", rich_help_panel=TARGETS_PANEL)
     ] = None
     security_updates: Annotated[
-        bool, typer.Option("--security-updates", help="With known security updates.", rich_help_panel=TARGETS_PANEL)
+        bool,
+        typer.Option(
+            "--security-updates",
+            help="Targets with known security updates; see --security-only.",
+            rich_help_panel=TARGETS_PANEL,
+        ),
     ] = False
     updates: Annotated[
         str, one_of(("security", "any", "unknown"), "With known updates", rich_help_panel=TARGETS_PANEL)
@@ -72,7 +80,7 @@ class RawOptions:
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     only: Annotated[Words, typer.Option(help=ONLY_HELP)] = None
     security_only: Annotated[
-        bool, typer.Option("--security-only", help="Only security updates.", rich_help_panel=METHOD_PANEL)
+        bool, typer.Option("--security-only", help="Install only security updates.", rich_help_panel=METHOD_PANEL)
     ] = False
     dist_upgrade: Annotated[
         bool, typer.Option("--dist-upgrade", help="Allow removal of packages.", rich_help_panel=METHOD_PANEL)
@@ -91,9 +99,9 @@ class RawOptions:
     repair: Annotated[
         bool, typer.Option("--repair", help="Repair an interrupted run first.", rich_help_panel=METHOD_PANEL)
     ] = False
-    lock_timeout: Annotated[
-        int, typer.Option(min=0, help="Seconds to wait for a lock.", rich_help_panel=METHOD_PANEL)
-    ] = DEFAULT_LOCK_TIMEOUT
+    lock_timeout: Annotated[int, duration("Time to wait for a lock.", rich_help_panel=METHOD_PANEL)] = (
+        DEFAULT_LOCK_TIMEOUT
+    )
     as_shown: Annotated[
         str,
         typer.Option(
@@ -113,9 +121,7 @@ class RawOptions:
     script_args: Annotated[
         str, typer.Option(help="Further arguments for the script.", rich_help_panel=METHOD_PANEL)
     ] = ""
-    timeout: Annotated[int, typer.Option(min=1, help="Seconds the script may run.", rich_help_panel=METHOD_PANEL)] = (
-        DEFAULT_TIMEOUT
-    )
+    timeout: Annotated[int, duration("Time the script may run.", low=1, rich_help_panel=METHOD_PANEL)] = DEFAULT_TIMEOUT
     expires_at: Annotated[
         str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).", rich_help_panel=METHOD_PANEL)
     ] = ""
@@ -123,24 +129,20 @@ class RawOptions:
         str,
         one_of(get_args(Protect), "Snapshot or backup before the patch", rich_help_panel=SAFETY_PANEL),
     ] = "none"
-    backup_max_age: Annotated[
-        int, typer.Option(min=0, help="Maximum age of a backup, in hours.", rich_help_panel=SAFETY_PANEL)
-    ] = 24
+    backup_max_age: Annotated[int, duration("Maximum age of a backup.", unit="h", rich_help_panel=SAFETY_PANEL)] = 24
     backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=SAFETY_PANEL)] = ""
     snapshot_keep: Annotated[
         int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
     ] = None
     snapshot_max_age: Annotated[
-        int | None, typer.Option(min=0, max=8760, help="Hours to keep snapshots.", rich_help_panel=SAFETY_PANEL)
+        int | None, duration("Time to keep snapshots.", unit="h", high=8760, rich_help_panel=SAFETY_PANEL)
     ] = None
     rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=SAFETY_PANEL)] = "auto"
     start_stopped: Annotated[
         bool,
         typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=SAFETY_PANEL),
     ] = False
-    bake: Annotated[
-        int, typer.Option(min=0, help="Seconds to wait before health checks.", rich_help_panel=SAFETY_PANEL)
-    ] = 0
+    bake: Annotated[int, duration("Time to wait before health checks.", rich_help_panel=SAFETY_PANEL)] = 0
     pre_hook: Annotated[
         Words,
         typer.Option(
@@ -176,15 +178,17 @@ def run(**given: Any) -> None:
     if typed.quiet and typed.as_json:
         raise SettingsError("--quiet prints no result; use --wait with --json.")
     order, select, exclusions = parse(typed)
-    if not (typed.every or typed.preview or exclusions) and _is_single(select, typed.guest):
-        guest = typed.guest or str((select.get("vmids") or [""])[0])
+    guests = list(dict.fromkeys(choice.split_values(typed.guest)))
+    if guests and (select or typed.every):
+        raise SettingsError("--guest names guests one by one; with selection options give --vmid or --name.")
+    if not (typed.every or typed.preview or exclusions) and _is_single(select, guests):
         bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
-        _run_one(typed, guest, order | bound)
+        _run_one(typed, str((guests or select.get("vmids") or [""])[0]), order | bound)
         return
     if typed.as_shown:
-        raise SettingsError("--as-shown is for one target: give --guest, or --agent for a host.")
-    if typed.guest:
-        raise SettingsError("--guest is for one guest; with selection options give --vmid or --name.")
+        raise SettingsError("--as-shown is for one target: give one --guest, or --agent for a host.")
+    if not typed.quiet:
+        choice.explain(select, order)
     body = {"order": order, "select": select, "exclude": exclusions, "all": typed.every, "dry": typed.preview}
     _run_many(typed, body)
 
@@ -235,6 +239,8 @@ def _select(typed: RawOptions) -> dict[str, Any]:
         "os": typed.os,
         "kinds": typed.kind,
     }
+    if typed.security_updates and typed.updates not in {"", "security"}:
+        raise SettingsError(f"--security-updates and --updates {typed.updates} contradict each other; keep one.")
     updates = typed.updates or ("security" if typed.security_updates else "")
     return {**_split_options(named), **choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
 
@@ -268,10 +274,14 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     """Place a batch; the exit code is 4 if no target matches."""
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
+        if typed.guest:
+            body["select"] = {"vmids": _vmids(client, agent, choice.split_values(typed.guest))}
         if agent:
             select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
         batch = client.place_batch(body, key=str(uuid.uuid4()))
+        for warning in batch.warnings:
+            typer.echo(printable(warning), err=True)
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json).for_batch(batch)
         elif typed.watch and batch.placed and not batch.dry:
@@ -285,16 +295,31 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
 def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
     if agent:
-        return find_agent(client, agent)["agent_id"], guest
+        return find_agent(client, agent)["agent_id"], guest if is_vmid(guest) else str(
+            _vmids(client, agent, [guest])[0]
+        )
     if not guest:
-        raise SettingsError("Give --agent to patch a host, --guest to patch a guest, or selection options.")
+        raise SettingsError("Name the targets: --agent for a host, --guest for a guest, or a selection such as --all.")
     found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
     return found["agent_id"], f"{found['kind']}-{found['vmid']}"
 
 
-def _is_single(select: dict[str, Any], guest: str) -> bool:
+def _vmids(client: Client, agent: str, guests: list[str]) -> list[int]:
+    """Return the numbers of guests; with an agent, of those on its node. Raises NotFound, Conflict."""
+    known = client.inventory("guests", 100_000)
+    if agent:
+        agent_id = find_agent(client, agent)["agent_id"]
+        known = [guest for guest in known if guest["agent_id"] == agent_id]
+    vmids = [proxmox.pick(known, guest, proxmox.GUEST_NAMES, "guest")["vmid"] for guest in guests]
+    for vmid in vmids:
+        if sum(guest["vmid"] == vmid for guest in known) > 1:
+            raise Conflict(f"Several clusters have a guest {vmid}; give --vmid with --cluster.")
+    return vmids
+
+
+def _is_single(select: dict[str, Any], guests: list[str]) -> bool:
     """Return whether the options name one guest, or with --agent one host, as they did before selections existed."""
-    return not select or (not guest and set(select) == {"vmids"} and len(select["vmids"]) == 1)
+    return len(guests) < 2 and (not select or (set(select) == {"vmids"} and len(select["vmids"]) == 1))
 
 
 def _split_options(named: dict[str, Words]) -> dict[str, list[str]]:

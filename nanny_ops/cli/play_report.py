@@ -8,7 +8,7 @@ import typer
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
-from nanny_ops.cli.short_id import id_argument
+from nanny_ops.cli.short_id import BY_PLAYBOOK, id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, printable, show, show_one
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReportDetail
 
@@ -43,7 +43,9 @@ def list_reports(
 
 
 @app.command("show")
-def show_report(report: Annotated[str, id_argument("REPORT", "play-reports")], as_json: AsJson = False) -> None:
+def show_report(
+    report: Annotated[str, id_argument("REPORT", "play-reports", text=BY_PLAYBOOK)], as_json: AsJson = False
+) -> None:
     """Show a report, with its diffs if the play sent any."""
     with connect() as client:
         found = client.play_report(report)

@@ -9,12 +9,13 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli import text_input
+from nanny_ops.cli import repetition, text_input
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.live import Live, follow, playbook_line
-from nanny_ops.cli.short_id import id_argument
+from nanny_ops.cli.short_id import BY_PLAYBOOK, id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
 from nanny_ops.cli.value_format import join_first
 from nanny_ops.client import Client
@@ -46,7 +47,7 @@ RUNS: dict[str, Column] = {
     "when": ("created_at", age),
 }
 HOSTS = ("ok", "changed", "failures", "unreachable", "skipped", "rescued", "ignored")
-Key = Annotated[str, id_argument("RUN", "playbook-runs")]
+Key = Annotated[str, id_argument("RUN", "playbook-runs", text=BY_PLAYBOOK)]
 Name = Annotated[str, typer.Argument(help="The playbook's name.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it to its end; exit code 1 on failure.")]
 #: Number of host names to show.
@@ -91,7 +92,7 @@ def run(
         bool, typer.Option("--no-check-first", help="Run without a prior check; needs a reason.")
     ] = False,
     reason: Annotated[str, typer.Option(help="Reason for skipping the check.")] = "",
-    timeout: Annotated[int, typer.Option(min=0, help="Timeout in seconds; 0 for the default.")] = 0,
+    timeout: Annotated[int, duration("Timeout; 0 for the default.")] = 0,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before a run on all hosts.")] = False,
     watch: Watch = False,
     as_json: AsJson = False,
@@ -176,9 +177,9 @@ def cancel(run_id: Key, as_json: AsJson = False) -> None:
 
 
 def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool | None = None) -> None:
-    """Show how many hosts an order without a limit targets, and ask for confirmation unless there are none.
+    """Show how many hosts an order without a limit targets, and on a terminal ask for confirmation.
 
-    Raises SettingsError if there is no terminal, and typer.Exit if the answer is no.
+    Without a terminal it runs, so that cron jobs keep working. Raises typer.Exit if the answer is no.
     """
     hosts = client.playbook_scope(order).hosts
     if not hosts:
@@ -186,8 +187,8 @@ def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool
     number = "1 host" if len(hosts) == 1 else f"{len(hosts)} hosts"
     message = f"Without --limit, '{order['playbook']}' may run on {number}: {join_first(hosts, HOSTS_SHOWN)}."
     if not (sys.stdin.isatty() and sys.stderr.isatty() if can_ask is None else can_ask):
-        raise SettingsError(f"{message} Add --yes to run it there, or --limit with a host or group.")
-    if not typer.confirm(f"{message} Run it?", err=True):
+        typer.echo(f"{message} --limit chooses hosts or groups; --yes silences this line.", err=True)
+    elif not typer.confirm(f"{message} Run it?", err=True):
         typer.echo("Nothing was ordered.", err=True)
         raise typer.Exit(1)
 
@@ -197,13 +198,13 @@ def variables(given: list[str], file: Path | None, kinds: Mapping[str, str]) -> 
 
     Raises SettingsError.
     """
-    found = text_input.read_object(file) if file is not None else {}
+    pairs = []
     for item in given:
         name, sign, text = item.partition("=")
         if not sign or not name:
             raise SettingsError(f"--var '{item}' is not of the form NAME=VALUE.")
-        found[name] = text if kinds.get(name) in {"str", "path"} else _json(text)
-    return found
+        pairs.append((name, text if kinds.get(name) in {"str", "path"} else _json(text)))
+    return (text_input.read_object(file) if file is not None else {}) | repetition.to_fields("--var", pairs)
 
 
 def new_hosts_of(given: str) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from importlib import import_module
 from typing import Annotated, Any, get_args
 
@@ -12,6 +13,7 @@ from nanny_ops.cli.command_group import Noun, NounGroup
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.detail import show_detail
 from nanny_ops.cli.list_follower import Every, Watched, follow
+from nanny_ops.cli.name_lookup import is_vmid
 from nanny_ops.cli.short_id import id_argument, match
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, moment, show
 from nanny_ops.cli.upkeep import waiting
@@ -241,13 +243,16 @@ def list_tasks(
     in_cluster: InCluster = "",
     on_node: OnNode = "",
     kind: Annotated[str, typer.Option(help="Only this type, such as vzdump or qmstart.")] = "",
-    about: Annotated[str, typer.Option(help="Only for the guest with this number.")] = "",
+    about: Annotated[str, typer.Option(help="Only for this guest: number or name.")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,
     every: Every = 5.0,
 ) -> None:
     """List tasks that failed, newest first."""
+    if about:
+        with connect() as client, suppress(NotFound):  # a task may also be about a storage or a service
+            about = to_vmid(client, about)
     filters = {"cluster": in_cluster, "node": on_node, "kind": kind, "about": about}
     _list("tasks", TASKS, filters, as_json=as_json, limit=limit, watch=watch, every=every)
 
@@ -260,6 +265,11 @@ def show_task(
     """Show a task that failed."""
     with connect() as client:
         show_detail(client.inventory_item("tasks", name), as_json=as_json)
+
+
+def to_vmid(client: Client, name: str) -> str:
+    """Return the number of the guest with this name; a number is kept, since its guest may be gone. Raises as pick."""
+    return name if is_vmid(name) else str(pick(client.inventory("guests", 100_000), name, GUEST_NAMES, "guest")["vmid"])
 
 
 def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str) -> dict[str, Any]:

@@ -10,6 +10,7 @@ import typer
 from nanny_ops.cli.choice import OrderOutcome, OrderStatus
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.name_lookup import Places, find_agent
 from nanny_ops.cli.order import follow_order, show_orders, show_status
 from nanny_ops.cli.patch_run import resolve_target
@@ -31,15 +32,17 @@ def run(
     agent: Annotated[str, typer.Option(help="The same as HOST.")] = "",
     guest: Annotated[
         str,
-        typer.Option("--guest", "--lxc", "--vmid", help="The guest's number; without HOST, its node's agent is used."),
+        typer.Option(
+            "--guest", "--lxc", "--vmid", help="The guest's number or name; without HOST, its node's agent is used."
+        ),
     ] = "",
     reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
     timeout: Annotated[
         int,
-        typer.Option(
-            min=MIN_TIMEOUT,
-            max=MAX_TIMEOUT,
-            help="Seconds until it must be up again; a guest may use all but 60 to shut down.",
+        duration(
+            "Time until it must be up again; a guest may use all but 60s to shut down.",
+            low=MIN_TIMEOUT,
+            high=MAX_TIMEOUT,
         ),
     ] = DEFAULT_TIMEOUT,
     force: Annotated[

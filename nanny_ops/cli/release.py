@@ -25,7 +25,7 @@ COLUMNS: dict[str, Column] = {
     "added": ("created_at", age),
 }
 
-Release = Annotated[str, id_argument("RELEASE", "releases")]
+Release = Annotated[str, id_argument("RELEASE", "releases", text="Version, id or unique id prefix.")]
 
 
 @app.command("add")

@@ -11,8 +11,9 @@ from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
 from nanny_ops.cli.patch_batch import format_counts
+from nanny_ops.cli.patch_choice import explain
 from nanny_ops.cli.rollout_terms import PANEL, to_terms, with_terms
-from nanny_ops.cli.short_id import id_argument
+from nanny_ops.cli.short_id import BY_NAME, id_argument
 from nanny_ops.cli.table import AsJson, Column, Limit, age, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -34,7 +35,7 @@ ACTIONS: dict[RolloutAction, str] = {
     "skip-ring": "Skip the rest of the current ring and its bake time.",
     "abort": "End a rollout permanently; running orders finish.",
 }
-Key = Annotated[str, id_argument("ROLLOUT", "rollouts")]
+Key = Annotated[str, id_argument("ROLLOUT", "rollouts", text=BY_NAME)]
 Title = Annotated[str, typer.Argument(metavar="NAME", help="A name for the rollout, shown in lists.")]
 Window = Annotated[str, typer.Option(help="Work only in this window.")]
 Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]
@@ -49,6 +50,7 @@ Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or
 def plan(title: Title = "", window: Window = "", until: Until = "", as_json: AsJson = False, **given: Any) -> None:
     """Show what 'rollout start' would do with the same options."""
     request = to_terms(given) | {"name": title, "window": window, "until": until}
+    explain(request["select"], request["policy"])
     with connect() as client:
         rollout_view.show_plan(client.plan_rollout(request), as_json=as_json)
 
@@ -66,6 +68,7 @@ def start(
 ) -> None:
     """Start a rollout of dry runs, or with --apply of updates."""
     request = to_terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
+    explain(request["select"], request["policy"])
     with connect() as client:
         _report(client, client.start_rollout(request, key=str(uuid.uuid4())), watch=watch, as_json=as_json)
 

@@ -8,10 +8,10 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-from nanny_ops.cli import patch_choice, patch_run
+from nanny_ops.cli import patch_choice, patch_run, repetition
 from nanny_ops.cli.choice import choice
+from nanny_ops.cli.duration import duration, parse_duration
 from nanny_ops.cli.patch_run import METHOD_PANEL, Words
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.rollout import RebootRule
 
@@ -32,18 +32,23 @@ class Terms(patch_run.RawOptions):
     only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=METHOD_PANEL)] = None
     ring: Annotated[Words, typer.Option(help=f"Add a ring; comma-separated: {RING}.", rich_help_panel=PANEL)] = None
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
-    reboot_timeout: Annotated[str, typer.Option(help="Timeout of a reboot.", rich_help_panel=PANEL)] = "15m"
+    reboot_timeout: Annotated[
+        str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
     service_tag: Annotated[
         Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
     ] = None
     max_wait: Annotated[
-        str, typer.Option(help="Time after which a target that cannot start is missed.", rich_help_panel=PANEL)
+        str,
+        typer.Option(
+            help="Time after which a target that cannot start is missed.", metavar="DURATION", rich_help_panel=PANEL
+        ),
     ] = "15m"
     approvers: Annotated[
         int, typer.Option(min=0, max=2, help="Users who must approve the plan.", rich_help_panel=PANEL)
     ] = 0
     approval_hours: Annotated[
-        int, typer.Option(min=1, max=720, help="Hours until the request for approval expires.", rich_help_panel=PANEL)
+        int, duration("Time until the request for approval expires.", unit="h", low=1, high=720, rich_help_panel=PANEL)
     ] = 72
 
 
@@ -84,18 +89,19 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def parse_ring(text: str) -> dict[str, Any]:
     """Parse a ring such as ``tag=canary,bake=30m`` or ``50%,concurrency=8``. Raises SettingsError."""
-    ring: dict[str, Any] = {}
+    lists: dict[str, list[str]] = {}
+    single: list[tuple[str, Any]] = []
     for part in text.split(","):
         key, _, value = (name.strip() for name in part.rpartition("="))
         number = re.fullmatch(r"([0-9]{1,9}) ?(%?)", value)
         if key in LISTS and value:
-            ring.setdefault(LISTS[key], []).append(value)
+            lists.setdefault(LISTS[key], []).append(value)
         elif key == "label":
-            ring["name"] = value
+            single.append(("name", value))
         elif key == "bake":
-            ring["bake_seconds"] = parse_duration(value)
+            single.append(("bake_seconds", parse_duration(value)))
         elif number and key + number[2] in NUMBERS:
-            ring[NUMBERS[key + number[2]]] = int(number[1])
+            single.append((NUMBERS[key + number[2]], int(number[1])))
         else:
             raise SettingsError(f"--ring: '{part}' is not understood; write {RING}.")
-    return ring
+    return lists | repetition.to_fields("--ring", single)

@@ -12,11 +12,11 @@ from nanny_ops.cli import maintenance_option as drain
 from nanny_ops.cli import maintenance_view, patch_choice, rollout_view, schedule_option, schedule_view
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.schedule_view import show_schedule
 from nanny_ops.cli.table import AsJson, Limit, show_one
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.cli.window_view import show_list
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.choice import refusal
@@ -58,6 +58,8 @@ def add(
     request = to_terms(given) | own | {"maintenance": schedule_option.to_maintenance(None, _typed(context))}
     if not (request["select"] or request["all"]):
         raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
+    if request["maintenance"] is None:
+        patch_choice.explain(request["select"], request["policy"])
     with connect() as client:
         show_schedule(client.add_schedule(request), as_json=as_json)
 
@@ -143,7 +145,7 @@ def skip(schedule: Name, as_json: AsJson = False) -> None:
 @app.command("run")
 def run_now(
     schedule: Name,
-    duration: Annotated[str, typer.Option(help="Length of the window that opens now.")] = "4h",
+    duration: Annotated[str, typer.Option(help="Length of the window that opens now.", metavar="DURATION")] = "4h",
     force: Annotated[bool, typer.Option("--force", help="Also during a blackout.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow its work to the end.")] = False,
     as_json: AsJson = False,

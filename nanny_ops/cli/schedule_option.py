@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
+from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.rollout_terms import LEFT_OUT, Terms, to_terms
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 

@@ -22,7 +22,7 @@ COLUMNS: dict[str, Column] = {
     "added": ("added_at", age),
     "retired": ("retired_at", age),
 }
-KeyName = Annotated[str, id_argument("KEY", "signing-keys", text="The key's id, as in the list.")]
+KeyName = Annotated[str, id_argument("KEY", "signing-keys", text="The key's id or name, as in the list.")]
 
 
 def passphrase() -> str:

@@ -14,8 +14,6 @@ from nanny_ops.protocol import text_file
 
 #: A line of known_hosts: names, the kind of the key, the key; all keys begin alike. A comment may follow.
 HOST_KEY = re.compile(r"(\S+)\s+([a-z][a-z0-9@.-]+)\s+(AAAA[A-Za-z0-9+/]+={0,2})(?:\s.*)?")
-UNITS = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86_400}
-PART = r"([0-9]{1,9}) ?(s|min|m|h|d) ?"
 
 
 def read(path: Path) -> str:
@@ -131,12 +129,3 @@ def lines() -> Iterator[str]:
             yield line.rstrip("\r\n").removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         raise SettingsError("Standard input is not UTF-8.") from error
-
-
-def parse_duration(text: str) -> int:
-    """Return the seconds of ``90``, ``30m`` or ``1h30m``. Raises SettingsError."""
-    typed = text.strip().lower()
-    typed += "s" if typed.isdecimal() else ""
-    if not re.fullmatch(f"(?:{PART})+", typed):
-        raise SettingsError(f"'{text}' is not a duration; write seconds, or 30m, 1h30m or 2d.")
-    return sum(int(number) * UNITS[unit] for number, unit in re.findall(PART, typed))

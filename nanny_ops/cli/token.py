@@ -11,8 +11,9 @@ import typer
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.name_lookup import find_agent
-from nanny_ops.cli.short_id import id_argument
+from nanny_ops.cli.short_id import BY_NAME, id_argument
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.protocol.token import DAY, Scope
 
@@ -40,7 +41,9 @@ TOKEN_COLUMNS: dict[str, Column] = {
     "kind": Extra("kind"),
 }
 Name = Annotated[str, typer.Option("--name", help="A name, shown in lists.")]
-Days = Annotated[int, typer.Option("--days", min=1, max=366, help="Days until it expires.")]
+Lifetime = Annotated[
+    int, duration("Time until it expires.", "--expires-in", "--days", plain="d", low=60, high=366 * DAY)
+]
 Team = Annotated[str, typer.Option("--team", help="Its team, by name or id; required if you are in several.")]
 
 
@@ -48,14 +51,16 @@ Team = Annotated[str, typer.Option("--team", help="Its team, by name or id; requ
 def add_enrollment(
     name: Name,
     uses: Annotated[int, typer.Option("--uses", min=1, max=100_000, help="Machines that may enrol with it.")] = 1,
-    hours: Annotated[int, typer.Option("--hours", min=1, max=366 * 24, help="Hours until it expires.")] = 24,
+    lifetime: Annotated[
+        int, duration("Time until it expires.", "--expires-in", "--hours", plain="h", low=60, high=366 * DAY)
+    ] = DAY,
     address: Annotated[list[str] | None, typer.Option("--from", help="Network it may be used from.")] = None,
     tag: Annotated[list[str] | None, typer.Option("--tag", help="Tag for the machines.")] = None,
     team: Team = "",
     as_json: AsJson = False,
 ) -> None:
     """Create an enrolment token and print its secret, which is shown only once."""
-    body = {"name": name, "max_uses": uses, "expires_in": hours * 3600, "ranges": address or [], "tags": tag or []}
+    body = {"name": name, "max_uses": uses, "expires_in": lifetime, "ranges": address or [], "tags": tag or []}
     with connect() as client:
         _print_token(client.add_token("enrollment-tokens", {**body, "team_id": team}), as_json=as_json)
 
@@ -68,7 +73,7 @@ def list_enrollment(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @fleet.command("revoke")
-def revoke_enrollment(token_id: Annotated[str, id_argument("TOKEN", "enrollment-tokens")]) -> None:
+def revoke_enrollment(token_id: Annotated[str, id_argument("TOKEN", "enrollment-tokens", text=BY_NAME)]) -> None:
     """Revoke an enrolment token; enrolled machines are not affected."""
     with connect() as client:
         _print_revoked(client.revoke_token("enrollment-tokens", token_id))
@@ -79,15 +84,14 @@ def add(
     name: Name,
     scope: Annotated[list[str] | None, choice(get_args(Scope), "Permission (repeatable)", "--scope")] = None,
     agent: Annotated[str, typer.Option("--agent", help="Create a token for this agent instead.")] = "",
-    days: Days = 90,
-    minutes: Annotated[int, typer.Option("--minutes", min=0, help="Minutes until it expires, instead of --days.")] = 0,
+    lifetime: Lifetime = 90 * DAY,
+    minutes: Annotated[int, duration("Instead of --expires-in.", "--minutes", unit="m")] = 0,
     person: Annotated[str, typer.Option("--as", help="E-mail of its owner; writes to the local database.")] = "",
     team: Team = "",
     as_json: AsJson = False,
 ) -> None:
     """Create a token and print its secret, which is shown only once; --as needs no sign-in."""
-    lifetime = minutes * 60 or days * DAY
-    body = {"name": name, "expires_in": lifetime, "team_id": team, "scopes": scope or []}
+    body = {"name": name, "expires_in": minutes * 60 or lifetime, "team_id": team, "scopes": scope or []}
     if person:
         from nanny_ops.cli import local_user  # the control plane is not installed on clients
 
@@ -107,7 +111,7 @@ def list_own(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @own.command("revoke")
-def revoke(token_id: Annotated[str, id_argument("TOKEN", "tokens")]) -> None:
+def revoke(token_id: Annotated[str, id_argument("TOKEN", "tokens", text=BY_NAME)]) -> None:
     """Revoke a token."""
     with connect() as client:
         _print_revoked(client.revoke_token("tokens", token_id))

@@ -11,9 +11,9 @@ import typer
 from nanny_ops.cli import patch_choice, text_input, window_view
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import parse_duration
 from nanny_ops.cli.list_follower import Every, Watched
 from nanny_ops.cli.table import AsJson, Limit
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol import text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
@@ -39,13 +39,14 @@ class Options:
     summary: Annotated[
         str | None, typer.Option(help="Only events whose summary contains this.", rich_help_panel=DETAILS)
     ] = None
-    duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.")] = None
+    duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.", metavar="DURATION")] = None
     time_zone: Annotated[str | None, typer.Option("--time-zone", "--timezone", help="IANA name; UTC by default.")] = (
         None
     )
-    jitter: Annotated[str | None, typer.Option(help="Delay the start by up to this time.", rich_help_panel=DETAILS)] = (
-        None
-    )
+    jitter: Annotated[
+        str | None,
+        typer.Option(help="Delay the start by up to this time.", metavar="DURATION", rich_help_panel=DETAILS),
+    ] = None
     blackout: Annotated[
         list[str] | None,
         typer.Option(help="Add days without changes: 2027-12-24..2028-01-02=Freeze.", rich_help_panel=BLACKOUTS),

@@ -23,6 +23,7 @@ from nanny_ops.helper.settings import DEFAULT_FILE, load
 from nanny_ops.machine import pending_start, pinned_keys, versions
 from nanny_ops.machine.job_store import FOLDER
 from nanny_ops.machine.procedure import access
+from nanny_ops.protocol.arguments import Parser
 from nanny_ops.protocol.clock import now
 
 log = logging.getLogger(__name__)
@@ -33,7 +34,7 @@ RESTART_DELAY = 5.0
 def build_parser() -> argparse.ArgumentParser:
     """Return the argument parser; all other settings are in a file that only root may write."""
     text = "The privileged helper of nanny-agent; its socket starts it."
-    parser = argparse.ArgumentParser(prog="nanny-agent-helper", description=text, allow_abbrev=False)
+    parser = Parser(prog="nanny-agent-helper", description=text, allow_abbrev=False)
     parser.add_argument("--version", action="version", version=f"nanny-agent-helper {nanny_ops.__version__}")
     parser.add_argument("--config", metavar="FILE", type=Path, help=f"File of settings, instead of {DEFAULT_FILE}.")
     return parser

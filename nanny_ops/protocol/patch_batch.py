@@ -99,6 +99,8 @@ class PatchBatch:
     waiting: list[str] = field(default_factory=list)
     targets: list[BatchTarget] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
+    #: Values of the selection and of the exclusion that no host or guest has.
+    warnings: list[str] = field(default_factory=list)
     created_by: str = ""
     created_at: str = ""
     cancelled_at: str | None = None

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.services import audit, change, order, patch, request_key, selection
+from nanny_ops.control.services import audit, change, order, patch, request_key, selection, selection_warning
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.order_kind import record_of
@@ -76,7 +76,10 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     batch = Batch(
         id=batch_id,
         team_id=team_id,
-        request={name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
+        request={
+            **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
+            "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets),
+        },
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
         placed=len(orders),
         created_by=person.id,
@@ -248,6 +251,7 @@ def _restore(request: dict[str, Any]) -> dict[str, Any]:
         "order": PatchTerms(**order, **nested),
         "select": Select(**request["select"]),
         "exclude": Select(**request["exclude"]),
+        "warnings": request.get("warnings", []),
     }
 
 

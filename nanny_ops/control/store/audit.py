@@ -89,9 +89,11 @@ class Filter:
         found: ColumnElement[bool] = true()
         if self.teams is not None:
             found &= audit.c.team_id.in_(self.teams)
-        for name in ("action", "actor", "object"):
+        for name in ("action", "object"):
             if getattr(self, name):
                 found &= audit.c[name] == getattr(self, name)
+        if self.actor:
+            found &= (audit.c.actor == self.actor) | (audit.c.name == self.actor)
         if self.since is not None:
             found &= audit.c.at >= self.since
         if self.until is not None:

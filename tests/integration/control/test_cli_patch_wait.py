@@ -56,7 +56,8 @@ def test_the_worst_end_of_a_batch_counts(server: Server, operator: httpx.Client,
 
 
 def test_no_target_is_no_success(server: Server, operator: httpx.Client) -> None:
-    assert run_unit(server, operator, "--tag no-such", []) == (4, "No target matches the selection.\n")
+    said = "No host or guest has the tag 'no-such', so that selects nothing.\nNo target matches the selection.\n"
+    assert run_unit(server, operator, "--tag no-such", []) == (4, said)
 
 
 @pytest.mark.rows("F17")

@@ -12,7 +12,6 @@ from nanny_ops.cli import playbook
 from nanny_ops.cli.live import playbook_line
 from nanny_ops.cli.playbook import confirm_all_hosts
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
 from tests.unit.client.test_playbook import RUN
 
 MANY = [f"pve{number}" for number in range(1, 8)]
@@ -41,9 +40,9 @@ def test_nobody_is_asked_where_there_is_no_host() -> None:
     ask([], can_ask=False)
 
 
-def test_without_a_terminal_the_option_is_named() -> None:
-    with pytest.raises(SettingsError, match=r"may run on 7 hosts: pve1, pve2, pve3, pve4, pve5 and 2 more\. Add --yes"):
-        ask(MANY, can_ask=False)
+def test_without_a_terminal_the_hosts_are_named(capsys: pytest.CaptureFixture[str]) -> None:
+    ask(MANY, can_ask=False)
+    assert "may run on 7 hosts: pve1, pve2, pve3, pve4, pve5 and 2 more. --limit" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("yes", [True, False])
@@ -61,17 +60,17 @@ def test_the_answer_counts(yes: bool, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("words", "paths"),
     [
-        ([], ["/api/playbook-runs/scope"]),
+        ([], ["/api/playbook-runs/scope", "/api/playbook-runs"]),
         (["--yes"], ["/api/playbook-runs"]),
         (["--limit", "pve1"], ["/api/playbook-runs"]),
     ],
 )
-def test_the_command_asks_first(words: list[str], paths: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_command_runs_from_cron(words: list[str], paths: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
     monkeypatch.setattr(playbook, "connect", lambda: Client("http://127.0.0.1:1", "t", transport=plane(MANY, asked)))
     done = CliRunner().invoke(playbook.app, ["run", "facts", *words])
     assert asked == paths
-    assert isinstance(done.exception, SettingsError) == (not words)
+    assert (done.exit_code, bool(done.stderr)) == (0, not words)
 
 
 def test_who_is_left_out_is_told() -> None:

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.cli import text_input
-from nanny_ops.cli.text_input import parse_duration
 from nanny_ops.errors import SettingsError
 from tests.processes import TIME_LIMIT
 from tests.saved_file import SAVES
@@ -95,13 +94,3 @@ def test_a_line_is_taken_as_soon_as_it_is_there() -> None:
         process.stdin.write(b"old\nnew\n")
         process.stdin.flush()  # and it stays open
         assert process.stdout.readline() == b"['old', 'new']\n"
-
-
-def test_units_add_up() -> None:
-    assert [parse_duration(text) for text in ("90", "30m", "1h 30min", "2D")] == [90, 1800, 5400, 172_800]
-
-
-@pytest.mark.parametrize("text", ["", "-1", "1h30", "soon", "9" * 5000])
-def test_anything_else_is_refused(text: str) -> None:
-    with pytest.raises(SettingsError, match="30m"):
-        parse_duration(text)
