@@ -56,7 +56,7 @@ async def check_csrf(request: Request) -> None:
     if request.headers.get("sec-fetch-site") == "same-origin" and kind.startswith("application/json"):
         return  # only a script of this origin can send both
     sent = request.headers.get(CSRF_HEADER, "")
-    if not sent and kind.startswith(FORMS):
+    if not sent and kind.startswith(FORMS) and getattr(request.state, "is_admitted", False):  # else it has no limit
         sent = str((await request.form()).get(CSRF_FIELD, ""))
     if not (sent.isascii() and hmac.compare_digest(sent, csrf_token(request))):
         raise Forbidden("The CSRF token is missing or belongs to another session. Reload the page and try again.")

@@ -1,7 +1,7 @@
 """Corpora: create, fill, search."""
 
-import asyncio
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Any
 
 from fastapi import Depends, Query, Request, Response
@@ -12,6 +12,7 @@ from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.services import corpus as service
 from nanny_ops.control.services import corpus_builtin
+from nanny_ops.control.services.computation import compute
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import corpus as store
 from nanny_ops.errors import DataUnreadable
@@ -105,7 +106,7 @@ async def add_document(
     person.teams_for("operator", "patch")
     if request.headers.get("content-type", "").startswith("multipart/"):
         raise DataUnreadable("Send the file itself as the body, not a form; with curl use --data-binary @FILE.")
-    parsed = await asyncio.to_thread(service.read_upload, await request.body())
+    parsed = await compute(person.id, partial(service.read_upload, await request.body()))
     row, new = await control.database.write(
         lambda tx: service.add_document(tx, person, corpus_id, parsed, control.clock())
     )

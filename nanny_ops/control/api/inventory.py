@@ -1,16 +1,18 @@
 """Inventory reports: a whole reading of Proxmox VE in one request."""
 
+from functools import partial
 from typing import Any
 
 from fastapi import Request
 
+from nanny_ops.control.api import body_limit
 from nanny_ops.control.api.limit import admit
-from nanny_ops.control.api.middleware import BODY_CAP
 from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.api.request_body import Record, read
+from nanny_ops.control.api.request_body import Record
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control
 from nanny_ops.control.services import inventory as service
+from nanny_ops.control.services.computation import compute
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
 
 router = Router(prefix="/api/proxmox", tags=["proxmox"], responses=FLAT)
@@ -46,7 +48,7 @@ REPORT = Record(
 REFUSALS: dict[int | str, dict[str, Any]] = {
     400: {"description": "The body is not JSON, or a field is invalid; 'details' names it"},
     403: {"description": "The token belongs to a user, or the agent is revoked"},
-    413: {"description": f"Larger than {BODY_CAP} bytes; send the report in parts"},
+    413: {"description": f"Larger than {body_limit.LARGE_REPORT.size} bytes; send the report in parts"},
     429: {"description": "More than 60 reports a minute from this agent; send them later"},
 }
 
@@ -57,8 +59,9 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
 
     A repeated report changes nothing. One that is older than the agent's newest only adds its usage to the history.
     """
-    raw = await read(request.receive, request.headers.get("content-length"), BODY_CAP)
-    report, decoded = REPORT.parse_open(raw)
+    raw = await request.body()
+    parse = partial(REPORT.parse_open, raw)
+    report, decoded = await compute(agent.id, parse) if len(raw) > body_limit.REPORT.size else parse()
     now = control.clock()
     service.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from importlib import import_module
 
 from fastapi import Request, Response
-from starlette.types import Message, Receive, Scope, Send
+from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api import browser, request_body
 from nanny_ops.control.api.router_loader import Router
@@ -20,13 +20,10 @@ class _Delegated(Response):
 
     def __init__(self, app: Callable[[Scope, Receive, Send], Awaitable[None]], body: bytes) -> None:
         super().__init__()
-        self._app, self._unread = app, [{"type": "http.request", "body": body}]
+        self._app, self._body = app, body
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        async def replay() -> Message:
-            return self._unread.pop() if self._unread else await receive()
-
-        await self._app(scope, replay, send)
+        await self._app(scope, request_body.replay(self._body, receive), send)
 
 
 @router.post("/mcp")
@@ -39,4 +36,4 @@ async def answer_mcp(request: Request, toolbox: Tools, propose: bool = False) ->
         raise NotFound("MCP is not installed on this control plane: pip install 'nanny-ops[mcp]'.") from None
     from nanny_ops.mcp_server import McpServer
 
-    return _Delegated(McpServer(toolbox, propose=propose).answer_http, await request_body.read_of(request))
+    return _Delegated(McpServer(toolbox, propose=propose).answer_http, await request.body())

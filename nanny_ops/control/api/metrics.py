@@ -8,10 +8,12 @@ from fastapi import Query, Request, Response
 from pydantic import RootModel
 from starlette.types import Receive, Scope, Send
 
+from nanny_ops.control.api.admission import read_body
+from nanny_ops.control.api.body_limit import REPORT, SIGN_IN
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.page import Listed
 from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.api.request_body import Record, read, read_of
+from nanny_ops.control.api.request_body import Record, read
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State, bearer, set_dialect
 from nanny_ops.control.services import agent as agents
@@ -74,7 +76,7 @@ async def ingest_metrics(request: Request, control: Control) -> Response:
 
     A body with an ``action`` comes from an older agent, and is answered in its format.
     """
-    raw = await read_of(request)
+    raw = await read_body(request, REPORT, strangers=True)
     if (action := control.legacy.read_action(raw)) is not None:
         return await control.legacy.answer_action(request, action, partial(_keep, control, request.scope))
     await _ingest(control, request.headers.get("authorization"), raw, request.scope)
@@ -89,7 +91,10 @@ async def ingest_directly(control: State, scope: Scope, receive: Receive, send: 
             authorization = value.decode("latin-1")
         elif name == b"content-length":
             length = value
-    raw = await read(receive, length)
+    if length is not None and int(length) <= SIGN_IN.size:
+        raw = await read(receive, length, SIGN_IN)
+    else:
+        raw = await read_body(Request(scope, receive), REPORT, strangers=True)
     if (action := control.legacy.read_action(raw)) is not None:
         response = await control.legacy.answer_action(Request(scope, receive), action, partial(_keep, control, scope))
         await response(scope, receive, send)

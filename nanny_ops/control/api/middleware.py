@@ -3,7 +3,6 @@
 Plain ASGI: a wrapped request object per call would cost more than the rest of the ingest path together.
 """
 
-import asyncio
 import os
 import random
 import time
@@ -11,24 +10,17 @@ from collections.abc import Callable, Collection, Mapping
 
 from prometheus_client import Counter
 from starlette.datastructures import Headers
-from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from nanny_ops.control.api.address import API_VERSION, canonical
 from nanny_ops.control.api.problem import is_flat, render
-from nanny_ops.control.api.request_body import READ_TIMEOUT
 from nanny_ops.control.api.router_loader import Direct
 from nanny_ops.control.api.state import State
-from nanny_ops.errors import BodyLate, NannyError, TooLarge, Unavailable
+from nanny_ops.errors import NannyError, Unavailable
 
 OPEN_WHILE_STARTING = ("/health", "/health/ready", "/metrics")
-#: Maximum bytes of a body, which the framework reads into memory before authentication. A script of 1 MiB fits, even
-#: with escapes.
-BODY_CAP = 8 * 1024 * 1024
-#: Suffixes of paths that stream to disk after authentication, with their own cap.
-STREAMED = ("/results", "/result", "/api/releases")
 #: Generates request ids for logs. A system call for each id would release the GIL and wait to get it back.
 _ids = random.Random(os.urandom(32))  # noqa: S311  request ids are not secret
 _VERSION_HEADER = (b"x-api-version", API_VERSION.encode())
@@ -54,12 +46,10 @@ class Gate:
         app: ASGIApp,
         state: State,
         direct: Mapping[tuple[str, str], Direct],
-        timeout: float = READ_TIMEOUT,
         load: Callable[[str], None] = lambda _path: None,
     ) -> None:
-        """Pass requests to ``app`` while ``state`` is ready; a body must arrive within ``timeout`` seconds."""
+        """Pass requests to ``app`` while ``state`` is ready."""
         self._app = app
-        self._patience = timeout
         self._state = state
         self._direct = direct
         self._load = load
@@ -88,13 +78,8 @@ class Gate:
             await render(Request(scope, receive), error)(scope, receive, call.send)
         elif (direct := self._direct.get((scope["method"], scope["path"]))) is not None:
             await self._call(direct, scope, receive, call.send)
-        elif scope["path"].startswith("/api/patches/") and scope["path"].endswith(STREAMED):
-            await self._app(scope, receive, call.send)
-        elif _announced(scope) > BODY_CAP:
-            too_large = TooLarge(f"A body may have {BODY_CAP} bytes.", limit=BODY_CAP)
-            await render(Request(scope, receive), too_large)(scope, receive, call.send)
         else:
-            await self._app(scope, _capped(receive, self._patience), call.send)
+            await self._app(scope, receive, call.send)
 
     def count(self, method: str, status: int, seconds: float | None) -> None:
         """Count a response, and record its duration unless it is a stream."""
@@ -110,39 +95,6 @@ class Gate:
             await direct(self._state, scope, receive, send)
         except NannyError as error:
             await render(Request(scope, receive), error)(scope, receive, send)
-
-
-def _announced(scope: Scope) -> int:
-    length = next((value for name, value in scope["headers"] if name == b"content-length"), b"")
-    return int(length) if length.isdigit() else 0
-
-
-def _capped(receive: Receive, timeout: float) -> Receive:
-    """Count the bytes of a body without Content-Length; fail with 413 beyond the cap and with 408 if it is late.
-
-    After the body, a receive waits for the disconnect, which may take as long as the response streams.
-    """
-    size = 0
-    more_body = True
-    until = asyncio.get_running_loop().time() + timeout
-
-    async def capped() -> Message:
-        nonlocal size, more_body
-        if not more_body:
-            return await receive()
-        # HTTPException is the only error that the framework's body parser propagates.
-        try:
-            async with asyncio.timeout_at(until):
-                message = await receive()
-        except TimeoutError:
-            raise HTTPException(BodyLate.status) from None
-        more_body = message.get("more_body", False)
-        size += len(message.get("body", b""))
-        if size > BODY_CAP:
-            raise HTTPException(TooLarge.status)
-        return message
-
-    return capped
 
 
 class _Call:

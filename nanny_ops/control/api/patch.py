@@ -7,6 +7,8 @@ from fastapi import Request as HttpRequest
 from pydantic import TypeAdapter
 from starlette.types import Receive, Scope, Send
 
+from nanny_ops.control.api.admission import read_body
+from nanny_ops.control.api.body_limit import PATCH
 from nanny_ops.control.api.order import (
     KEY_LENGTH,
     Filters,
@@ -18,7 +20,7 @@ from nanny_ops.control.api.order import (
     strict,
 )
 from nanny_ops.control.api.page import Listed, Paging
-from nanny_ops.control.api.request_body import read_of, validated
+from nanny_ops.control.api.request_body import validated
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.api.state import person as authenticate
@@ -77,7 +79,7 @@ async def place_directly(control: State, scope: Scope, receive: Receive, send: S
     key = request.headers.get("idempotency-key", "")
     if len(key) > KEY_LENGTH:
         raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
-    body = validated(REQUEST, await read_of(request))
+    body = validated(REQUEST, await read_body(request, PATCH))
     operation, new = await place_order(control, person, "patch", body, key)
     response = PATCH_OPERATION.dump_json(service.to_response(operation))
     headers = (

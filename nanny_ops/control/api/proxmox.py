@@ -8,7 +8,7 @@ from fastapi import Request
 
 from nanny_ops.control.api.limit import add_quota_headers, refusal
 from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.api.request_body import Record, read_of
+from nanny_ops.control.api.request_body import Record
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State
 from nanny_ops.control.services import proxmox as service
@@ -47,7 +47,7 @@ REFUSALS: dict[int | str, dict[str, Any]] = {
 @router.post("/cluster", responses=REFUSALS, openapi_extra=CLUSTER.documented())
 async def report_cluster(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of its cluster; guests that are missing in ``guests`` are marked as gone."""
-    report, body = CLUSTER.parse_open(control.legacy.rename_fields("cluster", await read_of(request)))
+    report, body = CLUSTER.parse_open(control.legacy.rename_fields("cluster", await request.body()))
     name = f"{report.cluster_id}/{report.cluster_name}"
     await _ingest(request, control, agent, name, partial(service.ingest_cluster, report=report, body=body))
     return Accepted(message=f"Cluster {report.cluster_name} noted")
@@ -56,7 +56,7 @@ async def report_cluster(request: Request, agent: AsAgent, control: Control) -> 
 @router.post("/node", responses=REFUSALS, openapi_extra=NODE.documented())
 async def report_node(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a node."""
-    report, body = NODE.parse_open(control.legacy.rename_fields("node", await read_of(request)))
+    report, body = NODE.parse_open(control.legacy.rename_fields("node", await request.body()))
     await _ingest(request, control, agent, report.name, partial(service.ingest_node, report=report, body=body))
     return Accepted(message=f"Node {report.name} noted")
 
@@ -64,7 +64,7 @@ async def report_node(request: Request, agent: AsAgent, control: Control) -> Acc
 @router.post("/lxc", responses=REFUSALS, openapi_extra=LXC.documented())
 async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a container."""
-    report, body = LXC.parse_open(await read_of(request))
+    report, body = LXC.parse_open(await request.body())
     take = partial(service.ingest_guest, report=report, body=body, observe=control.legacy.observe_uptimes)
     await _ingest(request, control, agent, str(report.vmid), take)
     return Accepted(message=f"Container {report.vmid} noted")
@@ -73,7 +73,7 @@ async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Acce
 @router.post("/qemu", responses=REFUSALS, openapi_extra=QEMU.documented())
 async def report_qemu(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a virtual machine; disks and nets are additional keys of any number."""
-    report, body = QEMU.parse_open(await read_of(request))
+    report, body = QEMU.parse_open(await request.body())
     await _ingest(request, control, agent, str(report.vmid), partial(service.ingest_guest, report=report, body=body))
     return Accepted(message=f"Virtual machine {report.vmid} noted")
 

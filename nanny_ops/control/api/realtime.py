@@ -7,6 +7,7 @@ from fastapi import Header, Request, Response
 from pydantic import TypeAdapter
 from starlette.types import Receive, Scope, Send
 
+from nanny_ops.control.api.body_limit import REPORT
 from nanny_ops.control.api.limit import add_quota_headers
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.request_body import read_of, validated
@@ -96,7 +97,7 @@ async def subscribe_directly(control: State, scope: Scope, receive: Receive, sen
     """Do the same as :func:`subscribe_realtime` without FastAPI, for a fleet that connects at once."""
     request = Request(scope, receive)
     agent = await host_agent(request)
-    await _subscribe(validated(SUBSCRIBE, await read_of(request)), agent, control)
+    await _subscribe(validated(SUBSCRIBE, await read_of(request, REPORT)), agent, control)
     await send({"type": "http.response.start", "status": 204, "headers": []})
     await send({"type": "http.response.body", "body": b""})
 

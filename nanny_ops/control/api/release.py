@@ -5,6 +5,8 @@ import hashlib
 import re
 import tempfile
 from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from functools import partial
 from typing import Annotated, Any, BinaryIO
 
 from fastapi import Body, Header, Request, Response
@@ -16,7 +18,9 @@ from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.signature import REFUSED, SIGNED, NewSignature
 from nanny_ops.control.api.state import AsAnyone, AsPerson, Control, State
 from nanny_ops.control.services import release as service
+from nanny_ops.control.services.computation import compute
 from nanny_ops.control.services.principal import Principal
+from nanny_ops.control.services.release_archive import version_of
 from nanny_ops.control.store import release as store
 from nanny_ops.errors import BadRequest, TooLarge, Unavailable
 from nanny_ops.protocol.release import ARCHIVE_CAP, Release
@@ -53,9 +57,9 @@ ADDED: dict[int | str, dict[str, Any]] = {
 async def create_release(request: Request, person: AsPerson, control: Control, response: Response) -> Release:
     """Add a release: the body is the archive. It is signed with the control plane's key. Needs the role operator."""
     person.team_for("operator", "patch")  # before the archive is read
-    with tempfile.TemporaryFile(dir=control.settings.data_dir) as file:
+    with _scratch_file(control) as file:
         sha256, size = await _receive(request, file)
-        version = await asyncio.to_thread(_version, file)
+        version = await compute(person.id, partial(version_of, file))
         now, signer = control.clock(), control.signer
         release, new = await control.database.write(
             lambda tx: service.add(tx, person, signer, version, sha256, size, _pieces(file), now)
@@ -123,30 +127,34 @@ async def sign_release(
     return await get_release_signatures(release_id, person, control)
 
 
+@contextmanager
+def _scratch_file(control: State) -> Iterator[BinaryIO]:
+    """Yield a file for an upload; on a full disk, creating, writing and closing it may fail."""
+    try:
+        with tempfile.TemporaryFile(dir=control.settings.data_dir) as file:
+            yield file
+    except OSError as error:
+        raise Unavailable(f"The archive cannot be stored: {error.strerror}.") from error
+
+
 async def _receive(request: Request, file: BinaryIO) -> tuple[str, int]:
     checksum, size = hashlib.sha256(), 0
+    too_large = TooLarge(f"The archive is too large; at most {ARCHIVE_CAP} bytes are allowed.", limit=ARCHIVE_CAP)
+    if int(request.headers.get("content-length", 0)) > ARCHIVE_CAP:
+        raise too_large
     try:
         async with asyncio.timeout(UPLOAD_TIMEOUT):
             async for chunk in request.stream():
                 size += len(chunk)
                 if size > ARCHIVE_CAP:
-                    raise TooLarge(
-                        f"The archive is too large; at most {ARCHIVE_CAP} bytes are allowed.", limit=ARCHIVE_CAP
-                    )
+                    raise too_large
                 checksum.update(chunk)
                 await asyncio.to_thread(file.write, chunk)
     except ClientDisconnect:
         raise BadRequest("The upload was interrupted; send it again.") from None
     except TimeoutError:
         raise Unavailable(f"The upload took longer than {UPLOAD_TIMEOUT} seconds.") from None
-    except OSError as error:
-        raise Unavailable(f"The archive cannot be stored: {error.strerror}.") from error
     return checksum.hexdigest(), size
-
-
-def _version(file: BinaryIO) -> str:
-    file.seek(0)
-    return service.version_of(file)
 
 
 def _pieces(file: BinaryIO) -> Iterator[bytes]:

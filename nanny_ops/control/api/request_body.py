@@ -1,4 +1,4 @@
-"""JSON bodies that are stored as received: read with a cap and validated against a wire record; no field is dropped."""
+"""Bodies: read within a limit, and validated against a wire record so that no field is dropped."""
 
 import asyncio
 from typing import Any, Generic, TypeVar, cast
@@ -7,16 +7,14 @@ from fastapi import Request
 from pydantic import ConfigDict, TypeAdapter, ValidationError
 from pydantic.dataclasses import dataclass as checked
 from pydantic_core import from_json
-from starlette.types import Receive
+from starlette.types import Message, Receive
 
+from nanny_ops.control.api.body_limit import BodyLimit
 from nanny_ops.control.api.problem import from_error
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 T = TypeVar("T")
-#: Maximum bytes of one report.
-CAP = 1024 * 1024
-#: Seconds within which a body must arrive, so that a slow client cannot hold a connection for days.
-READ_TIMEOUT = 60.0
+URL_ENCODED = "application/x-www-form-urlencoded"
 
 
 class Record(Generic[T]):
@@ -64,36 +62,77 @@ class Record(Generic[T]):
         return {"requestBody": {"required": True, "content": content}}
 
 
-async def read(receive: Receive, announced: str | bytes | None, cap: int = CAP, timeout: float = READ_TIMEOUT) -> bytes:
-    """Return a request's body, given its Content-Length if it has one, within ``timeout`` seconds.
+async def read(receive: Receive, announced: str | bytes | None, limit: BodyLimit) -> bytes:
+    """Return a request's body, given its Content-Length if it has one.
 
-    Raises TooLarge beyond ``cap`` bytes, without reading further, BodyLate, and BadRequest if the client disconnects.
+    Raises TooLarge, without reading further, BodyLate, and BadRequest if the client disconnects.
     """
-    if announced is not None and int(announced) > cap:
-        raise TooLarge(f"A report may have {cap} bytes.", limit=cap)
+    if announced is not None and int(announced) > limit.size:
+        raise _too_large(limit.size)
     try:
-        async with asyncio.timeout(timeout):
-            return await _read_all(receive, cap)
+        async with asyncio.timeout(limit.seconds):
+            return await _read_all(receive, limit.size)
     except TimeoutError:
-        raise BodyLate(f"The body did not arrive within {timeout:g} seconds.") from None
+        raise BodyLate(f"The body did not arrive within {limit.seconds:g} seconds.") from None
 
 
 async def _read_all(receive: Receive, cap: int) -> bytes:
-    message = await receive()
-    body: bytes = message.get("body", b"")
-    while message.get("more_body", False):
+    body, more = bytearray(), True
+    while more:
         message = await receive()
+        if message["type"] == "http.disconnect":
+            raise BadRequest("The body ended early.")
         body += message.get("body", b"")
         if len(body) > cap:
-            raise TooLarge(f"A report may have {cap} bytes.", limit=cap)
-    if message["type"] == "http.disconnect":
-        raise BadRequest("The body ended early.")
+            raise _too_large(cap)
+        more = message.get("more_body", False)
+    return bytes(body)
+
+
+def _too_large(cap: int) -> TooLarge:
+    return TooLarge(f"The body of this request may have {cap} bytes; send less at once.", limit=cap)
+
+
+async def read_of(request: Request, limit: BodyLimit) -> bytes:
+    """Do the same for a request object; also raise TooLarge for too many JSON values or form fields."""
+    body = await read(request.receive, request.headers.get("content-length"), limit)
+    if len(body) > limit.values:
+        is_form = request.headers.get("content-type", "").partition(";")[0].strip().lower() == URL_ENCODED
+        check_values(body, limit.values, is_form=is_form)
     return body
 
 
-async def read_of(request: Request) -> bytes:
-    """Do the same for a request object."""
-    return await read(request.receive, request.headers.get("content-length"))
+def check_values(body: bytes, most: int, *, is_form: bool = False) -> None:
+    """Raise TooLarge if a body has more values than this; they are counted without being parsed.
+
+    A form counts as JSON too, since some routes read JSON whatever the Content-Type says.
+    """
+    if (is_form and body.count(b"&") + body.count(b";") > most) or _has_more_values(body, most):
+        raise TooLarge(f"The body of this request may have {most} values; send less at once.", limit=most)
+
+
+def _has_more_values(body: bytes, most: int) -> bool:
+    if _separators(body) <= most or not body.lstrip(b"\xef\xbb\xbf\xfe\xff\0 \t\r\n").startswith((b"{", b"[")):
+        return False
+    if b"\0" in body:  # UTF-16 or UTF-32, in which a quote's byte may be a part of any character
+        return True
+    # Without the escapes, every second part is outside of texts. A value and its key have four quotes.
+    parts = body.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"', 4 * most + 1)
+    return len(parts) > 4 * most + 1 or _separators(b"".join(parts[::2])) > most
+
+
+def _separators(json: bytes) -> int:
+    return json.count(b",") + json.count(b"[") + json.count(b"{")
+
+
+def replay(body: bytes, receive: Receive) -> Receive:
+    """Return a channel that gives a body that has been read already, and then waits for the disconnect."""
+    unread = [{"type": "http.request", "body": body}]
+
+    async def again() -> Message:
+        return unread.pop() if unread else await receive()
+
+    return again
 
 
 def validated(adapter: TypeAdapter[T], raw: bytes) -> T:

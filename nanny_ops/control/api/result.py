@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from fastapi import Request
@@ -10,11 +11,14 @@ from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 from starlette.requests import ClientDisconnect
 
+from nanny_ops.control.api.body_limit import LARGE_REPORT, REPORT
 from nanny_ops.control.api.problem import FLAT, from_validation
+from nanny_ops.control.api.request_body import check_values
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State, outputs_of
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import result as service
+from nanny_ops.control.services.computation import compute
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.output import STREAMS, Incoming, Outputs, Stream
@@ -68,7 +72,10 @@ async def upload_patch_results(operation_id: str, request: Request, agent: AsAge
     try:
         form = Form(request.headers.get("content-type", ""), incoming)
         await receive(request, form, control.settings.result_cap_bytes)
-        metadata = read_metadata(form.text("metadata"))
+        text = form.text("metadata")
+        metadata = (
+            await compute(agent.id, partial(read_metadata, text)) if len(text) > REPORT.size else read_metadata(text)
+        )
         taken = await keep(control, agent, operation, incoming, metadata)
     finally:
         await asyncio.to_thread(incoming.discard)
@@ -127,7 +134,8 @@ async def receive(request: Request, form: "Form", cap: int) -> None:
 
 
 def read_metadata(text: bytes) -> ResultMetadata:
-    """Check the part ``metadata``. Raises ValidationFailed that names the field."""
+    """Check the part ``metadata``. Raises TooLarge, and ValidationFailed that names the field."""
+    check_values(text, LARGE_REPORT.values)
     try:
         return METADATA.validate_json(text)
     except ValidationError as error:

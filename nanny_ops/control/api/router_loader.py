@@ -12,6 +12,7 @@ from typing import Any
 from fastapi import APIRouter, FastAPI
 from starlette.types import Receive, Scope, Send
 
+from nanny_ops.control.api.admission import Route
 from nanny_ops.control.api.problem import flat_addresses
 from nanny_ops.control.api.state import State
 
@@ -25,7 +26,7 @@ class Router(APIRouter):
 
     def __init__(self, **options: Any) -> None:
         """Accept the options of APIRouter."""
-        super().__init__(generate_unique_id_function=lambda route: route.name, **options)
+        super().__init__(route_class=Route, generate_unique_id_function=lambda route: route.name, **options)
 
 
 def section_of(path: str) -> str:

@@ -143,13 +143,27 @@ async def token_of(request: Request) -> str:
     """Return the token of the Authorization header or the session cookie. Raises Unauthorized, Forbidden (CSRF)."""
     if known := getattr(request.state, "token", ""):  # from a ticket, or checked before
         return known
-    header = request.headers.get("authorization")
-    if (header or "")[:6].lower() == "bearer" or not (cookie := browser.session_token(request)):
-        return bearer(header)
+    if not (cookie := _session_cookie(request)):
+        return bearer(request.headers.get("authorization"))
     if request.method not in browser.SAFE_METHODS:
         await browser.check_csrf(request)
     request.state.token = cookie
     return cookie
+
+
+async def authenticate(request: Request) -> Principal:
+    """Return whose credential a request has, without reading its body. Raises Unauthorized, AgentRevoked.
+
+    This grants nothing: a cookie's CSRF token and a token's scopes are not checked yet.
+    """
+    state = state_of(request)
+    token = _session_cookie(request) or bearer(request.headers.get("authorization"))
+    return (await state.sessions.resolve(token, state.clock()))[0]
+
+
+def _session_cookie(request: Request) -> str:
+    has_bearer = request.headers.get("authorization", "")[:6].lower() == "bearer"
+    return "" if has_bearer else browser.session_token(request)
 
 
 async def _identify(request: Request, method: str) -> tuple[Principal, Claims]:
@@ -199,7 +213,11 @@ def only_person(caller: Principal) -> Person:
 
 async def host_agent(request: Request) -> HostAgent:
     """Return the calling agent. Raises Forbidden for a user."""
-    caller = await principal(request)
+    return only_agent(await principal(request))
+
+
+def only_agent(caller: Principal) -> HostAgent:
+    """Return the principal if it is an agent. Raises Forbidden for a user."""
     if not isinstance(caller, HostAgent):
         raise Forbidden("This needs an agent's token; the given token belongs to a user.")
     return caller

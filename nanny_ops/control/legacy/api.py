@@ -100,7 +100,7 @@ async def upload_legacy_result(operation_id: str, request: Request, agent: AsAge
     try:
         form = result.Form(request.headers.get("content-type", ""), incoming, FILES, TEXTS)
         await result.receive(request, form, control.settings.result_cap_bytes)
-        listed = orders.read_packages(await asyncio.to_thread(incoming.tail, "stdout", TAIL))
+        listed = await asyncio.to_thread(lambda: orders.read_packages(incoming.tail("stdout", TAIL)))
         metadata = orders.to_result(operation.id, form.text("exit_code").decode("ascii", "replace").strip(), listed)
         if orders.never_started(operation):
             log.info("result of an order that was not begun", operation=operation.id, status=operation.status)

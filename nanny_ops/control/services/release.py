@@ -1,10 +1,8 @@
 """Releases of the agent: added by operators, signed like scripts, stored in pieces."""
 
 import hashlib
-import tarfile
 from collections.abc import Collection, Iterable
 from datetime import datetime
-from typing import BinaryIO
 
 from nanny_ops.control.services import audit
 from nanny_ops.control.services import signature as signatures
@@ -14,24 +12,11 @@ from nanny_ops.control.store import release as store
 from nanny_ops.control.store import signature as keys
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.release import Release
-from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.errors import NotFound
 from nanny_ops.protocol import release as wire
 from nanny_ops.protocol.clock import from_micros, micros, stamp
-from nanny_ops.protocol.release import MANIFEST, MANIFEST_CAP, identifier, read_manifest
+from nanny_ops.protocol.release import identifier
 from nanny_ops.protocol.signature import ALGORITHM, ScriptSignature, ScriptSignatures, release_message
-
-
-def version_of(file: BinaryIO) -> str:
-    """Return the version of the archive in a file; blocks. Raises ValidationFailed."""
-    try:
-        with tarfile.open(fileobj=file, mode="r:*") as archive:
-            for entry in archive:
-                if entry.name.removeprefix("./") == MANIFEST and entry.isreg() and entry.size <= MANIFEST_CAP:
-                    content = archive.extractfile(entry)
-                    return read_manifest(content.read() if content is not None else b"")
-    except (tarfile.TarError, EOFError, OSError, ValueError) as error:
-        raise ValidationFailed(f"This is not a release of the agent: {error}", field="archive") from error
-    raise ValidationFailed(f"This is not a release of the agent: it has no {MANIFEST}.", field="archive")
 
 
 def add(

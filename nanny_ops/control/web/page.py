@@ -1,7 +1,6 @@
 """What all pages share: sign-in, headers, compression, and errors as pages."""
 
 import gzip
-from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from datetime import datetime
 from http import HTTPStatus
@@ -15,6 +14,7 @@ from fastapi.routing import APIRoute
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.api import browser
+from nanny_ops.control.api.admission import Handler, admitted
 from nanny_ops.control.api.problem import from_validation
 from nanny_ops.control.api.state import State, person, state_of
 from nanny_ops.control.services.principal import Person
@@ -28,7 +28,7 @@ __all__ = ["TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"
 TEAM_COOKIE = "nanny_team"
 #: Fields of a form: a dry run has a checkbox for each package.
 MAX_FIELDS = 10_000
-HEADINGS = {400: "Invalid request", 403: "Not allowed", 404: "Not found", 422: "Invalid request"}
+HEADINGS = {400: "Invalid request", 403: "Not allowed", 404: "Not found", 413: "Too large", 422: "Invalid request"}
 
 
 @dataclass(frozen=True)
@@ -74,11 +74,14 @@ def make_router(prefix: str = "/console", *, public: bool = False) -> APIRouter:
 
 
 class _PageRoute(APIRoute):
-    def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
+    def get_route_handler(self) -> Handler:
         endpoint = super().get_route_handler()
 
         async def handle(request: Request) -> Response:
+            request.state.began, request.state.origin = state_of(request).clock(), ""
             try:
+                # The form of an ended session names the page to return to after signing in.
+                request = await admitted(request, self.path, strangers=True)
                 await _prepare(request)
                 response = await endpoint(request)
             except RequestValidationError as error:
@@ -95,8 +98,7 @@ class _PageRoute(APIRoute):
 
 
 async def _prepare(request: Request) -> None:
-    """Record the start time and the page that a form is from; refuse what cannot be stored."""
-    request.state.began, request.state.origin = state_of(request).clock(), ""
+    """Record the page that a form is from; refuse what cannot be stored."""
     if "\0" in request.scope["path"] or b"%00" in request.scope["query_string"]:
         raise BadRequest("The address contains a NUL character; remove it.")
     if request.method == "POST":

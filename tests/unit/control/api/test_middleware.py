@@ -2,13 +2,12 @@
 
 import asyncio
 import shutil
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import httpx
 import pytest
 
-from nanny_ops.control.api.middleware import BODY_CAP, add_cors_headers
+from nanny_ops.control.api.middleware import add_cors_headers
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
 
@@ -89,53 +88,6 @@ async def test_answers_of_the_api_are_not_stored(tmp_path: Path, method: str, pa
         answer = await client.request(method, path, json={})
     app.state.control.database.close()
     assert answer.headers.get_list("cache-control") == ["no-store"]
-
-
-@pytest.mark.parametrize("announced", [True, False])
-@pytest.mark.parametrize(
-    ("address", "kind"),
-    [
-        ("/api/auth", "application/json"),
-        ("/api/auth/login", "application/json"),
-        ("/api/auth/token", "application/x-www-form-urlencoded"),
-        ("/api/auth/token", "multipart/form-data; boundary=b"),
-    ],
-)
-async def test_strangers_cannot_fill_the_memory(tmp_path: Path, address: str, kind: str, announced: bool) -> None:
-    piece, taken = b"a" * 1024 * 1024, 0
-
-    async def endless() -> AsyncIterator[bytes]:
-        nonlocal taken
-        if "boundary" in kind:
-            yield b'--b\r\nContent-Disposition: form-data; name="x"; filename="x"\r\n\r\n'
-        for _ in range(40):
-            taken += len(piece)
-            yield piece
-
-    headers = {"content-type": kind} | ({"content-length": str(40 * len(piece))} if announced else {})
-    app = create_app(Settings(data_dir=tmp_path))
-    app.state.control.phase = "ready"
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
-        refused = await client.post(address, content=endless(), headers=headers)
-    app.state.control.database.close()
-    assert refused.status_code == (413 if announced or "json" in kind else refused.status_code)
-    assert refused.status_code in {400, 413}  # the framework refuses a field of a form that is too long by itself
-    assert taken <= BODY_CAP + len(piece)
-
-
-@pytest.mark.parametrize("kind", ["application/json", "application/x-www-form-urlencoded"])
-async def test_a_body_that_does_not_come_is_given_up(tmp_path: Path, kind: str) -> None:
-    async def stuck() -> AsyncIterator[bytes]:
-        yield b"{"
-        await asyncio.sleep(30)
-
-    app = create_app(Settings(data_dir=tmp_path))
-    app.state.control.phase = "ready"
-    app.user_middleware[0].kwargs["timeout"] = 0.05
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
-        refused = await client.post("/api/auth/login", content=stuck(), headers={"content-type": kind})
-    app.state.control.database.close()
-    assert (refused.status_code, refused.json()["error"]["code"]) == (408, "REQUEST_TIMEOUT")
 
 
 @pytest.mark.parametrize(("path", "allowed"), [("/api/events/one", True), ("/api/tokens", False)])

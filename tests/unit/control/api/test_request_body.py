@@ -10,7 +10,8 @@ from annotated_types import Ge, MaxLen
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nanny_ops.control.api.request_body import Record, read
+from nanny_ops.control.api.body_limit import BodyLimit
+from nanny_ops.control.api.request_body import Record, check_values, read
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 
@@ -111,20 +112,20 @@ def messages(*pieces: bytes) -> Any:
 
 
 async def test_pieces_are_put_together() -> None:
-    assert await read(messages(b"ab", b"", b"c"), None, cap=3) == b"abc"
+    assert await read(messages(b"ab", b"", b"c"), None, BodyLimit(3)) == b"abc"
 
 
 async def test_an_announced_excess_is_not_read() -> None:
     receive = messages(b"abcd")
     with pytest.raises(TooLarge):
-        await read(receive, b"4", cap=3)
+        await read(receive, b"4", BodyLimit(3))
     assert len(receive.waiting) == 1
 
 
 async def test_an_excess_ends_the_reading() -> None:
     receive = messages(b"ab", b"cd", b"ef", b"gh")
     with pytest.raises(TooLarge):
-        await read(receive, None, cap=3)
+        await read(receive, None, BodyLimit(3))
     assert len(receive.waiting) == 2
 
 
@@ -132,7 +133,7 @@ async def test_a_sender_that_goes_away_is_no_report() -> None:
     receive = messages(b"ab", b"cd")
     receive.waiting[1] = {"type": "http.disconnect"}
     with pytest.raises(BadRequest, match="early"):
-        await read(receive, None)
+        await read(receive, None, BodyLimit())
 
 
 async def test_a_body_that_does_not_come_is_given_up() -> None:
@@ -140,4 +141,23 @@ async def test_a_body_that_does_not_come_is_given_up() -> None:
         await asyncio.sleep(30)
 
     with pytest.raises(BodyLate, match=r"within 0\.05 seconds"):
-        await read(stuck, None, timeout=0.05)
+        await read(stuck, None, BodyLimit(seconds=0.05))
+
+
+def _values(value: Any) -> int:
+    inner = list(value.values()) if isinstance(value, dict) else value if isinstance(value, list) else None
+    return 0 if inner is None else max(1, len(inner)) + sum(map(_values, inner))
+
+
+@given(st.lists(json_values | st.text('",[{\\'), min_size=1, max_size=4))
+def test_values_are_counted_and_signs_in_texts_are_not(value: Any) -> None:
+    raw = json.dumps(value).encode()
+    check_values(raw, _values(value))
+    with pytest.raises(TooLarge, match="values"):
+        check_values(raw, _values(value) - 1)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
+def test_another_encoding_does_not_hide_values(encoding: str) -> None:
+    with pytest.raises(TooLarge):
+        check_values(json.dumps(["\u2200", *[1] * 20], ensure_ascii=False).encode(encoding), 10)

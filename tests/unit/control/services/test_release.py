@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.control.services import release as service
 from nanny_ops.control.services import signature
 from nanny_ops.control.services.principal import Person
+from nanny_ops.control.services.release_archive import version_of
 from nanny_ops.control.services.signing import Signer, load_signer
 from nanny_ops.control.store import release as store
 from nanny_ops.control.store import team as teams
@@ -68,7 +69,7 @@ def test_a_signature_for_a_script_is_none_for_a_release(database: Database, sign
 
 
 def test_the_version_is_in_the_manifest() -> None:
-    assert service.version_of(io.BytesIO(archive("1.2.3+local"))) == "1.2.3+local"
+    assert version_of(io.BytesIO(archive("1.2.3+local"))) == "1.2.3+local"
 
 
 @pytest.mark.parametrize(
@@ -77,4 +78,4 @@ def test_the_version_is_in_the_manifest() -> None:
 )
 def test_what_is_no_release_is_told(content: bytes) -> None:
     with pytest.raises(ValidationFailed):
-        service.version_of(io.BytesIO(content))
+        version_of(io.BytesIO(content))
