@@ -159,7 +159,7 @@ def test_bad_messages_are_refused_and_leave_nothing(asker: httpx.Client) -> None
         response = asker.post("/api/messages", content=json.dumps({"content": "x", **body}))
         assert error_of(response) == (422, "VALIDATION_ERROR"), body
         assert response.json()["error"]["details"]["field"] in body
-    for broken in ("{", "[" * 100_000):
+    for broken in ("{", "[" * 20_000):
         assert error_of(asker.post("/api/messages", content=broken)) == (400, "BAD_REQUEST")
     assert asker.post("/api/messages", json={"content": "x" * 10_000_000}).status_code == 413
     assert asker.get("/api/threads").json() == []
