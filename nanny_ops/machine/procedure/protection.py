@@ -4,6 +4,7 @@ If the plan requires protection and it is not possible, the job ends before its 
 """
 
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -84,9 +85,12 @@ def get_protection(context: JobContext) -> Protection | None:
 
 
 def release(context: JobContext, *, needless: bool) -> str:
-    """Remove old snapshots that nanny-ops created, and this job's own if it was ``needless``. Raises StepFailed."""
+    """Remove old snapshots of successful jobs, and this job's own if it was ``needless``. Raises StepFailed."""
     if context.pve is None or context.job.vmid is None:
         raise Skip("There are no snapshots to remove.")
+    for record in context.records.of(context.job.vmid):
+        if record.job_id == context.job.job_id:
+            context.records.add(replace(record, pinned=False))
     pve, guest = context.pve, context.pve.find()
     existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
     recorded, removed = context.records.of(context.job.vmid), 0
@@ -107,7 +111,7 @@ def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list
     """Return the snapshots to remove: this job's own first if nothing was changed, else the oldest first."""
     now, plan = context.now().timestamp(), context.plan
     own = [record for record in remaining if record.job_id == context.job.job_id]
-    others = [record for record in remaining if record not in own]
+    others = [record for record in remaining if record not in own and not record.pinned]
     kept = others if needless else others + own
     many = kept[: max(0, len(kept) - plan.keep_snapshots)] if not needless else []
     old = [record for record in others if now - record.made > plan.keep_snapshot_hours * 3600]
@@ -124,7 +128,7 @@ def _snapshot(context: JobContext, pve: PveGuest) -> str:
     now = context.now().astimezone(UTC)
     purpose = f"{now:%Y%m%d%H%M%S}-{_random_suffix(context)}"
     record = Record(vmid=pve.vmid, name=snapshot.name_for(purpose), job_id=context.job.job_id, made=now.timestamp())
-    context.records.add(record)
+    context.records.add(replace(record, pinned=True))
     context.journal.note(snapshot=record.name)
     created = snapshot.create(pve.api, guest, purpose, description(context.job.job_id), pace=context.pace)
     at = clock.stamp(datetime.fromtimestamp(created.made, UTC))

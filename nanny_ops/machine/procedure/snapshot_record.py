@@ -22,6 +22,8 @@ class Record:
     name: str
     job_id: str
     made: float
+    #: True until its job has succeeded. Later jobs leave such a snapshot: it may be the only way back.
+    pinned: bool = False
 
 
 class Records:

@@ -94,6 +94,21 @@ def test_stale_snapshots_go_by_age_and_count_and_strangers_stay(tmp_path: Path) 
     assert "nanny-gone" not in [record.name for record in context.records.of(101)]
 
 
+@pytest.mark.parametrize("succeeded", [False, True])
+def test_the_snapshot_of_a_failed_job_outlasts_the_next_good_one(tmp_path: Path, succeeded: bool) -> None:
+    play = Play(tmp_path, SNAPSHOT)
+    context = play.context()
+    protection.protect(context)
+    if succeeded:
+        protection.release(context, needless=False)
+    (first,) = context.records.of(101)
+    context.records.add(replace(first, job_id="earlier"))
+    play.time.now += 100 * 3600
+    protection.protect(context)
+    protection.release(context, needless=False)
+    assert (first.name in play.node.snapshots) is not succeeded
+
+
 @pytest.mark.rows("F6")
 def test_a_snapshot_that_may_be_half_made_keeps_its_record(tmp_path: Path) -> None:
     play = Play(tmp_path, SNAPSHOT, GuestNode(faults={"vzsnapshot": "got timeout"}))
