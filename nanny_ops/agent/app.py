@@ -293,7 +293,8 @@ class _Session:
         self._trial = partial(watch, context.machine, dependencies.process, self._client.connected, dependencies.sleep)
         self._worker = Worker(context, db)
         self._sender = ReportSender(self._client, db, now=dependencies.now)
-        collectors = [collector(context) for collector in COLLECTORS]
+        self._link_status = StatusFile(settings.state_dir, dependencies.now)
+        self._collectors = collectors = [collector(context) for collector in COLLECTORS]
         self._schedule = offline_schedule.OfflineScheduler(context, db, self._worker, settings)
         users: list[PolicyConsumer] = [self._worker, self._schedule, *collectors]
         self._policy = PolicyWatch(context, settings.policy_file, users, helper=bool(settings.helper_socket))
@@ -305,7 +306,7 @@ class _Session:
             random=dependencies.random,
             caught_up=self._worker.resume,
             alive=dependencies.heartbeats.expect("link", STALL_TIMEOUT),
-            subscribed=StatusFile(settings.state_dir, dependencies.now).note,
+            subscribed=self._on_link,
             on_question=lambda about: self._policy.on_question(about, self._scheduler.run_now),
         )
         self._heartbeats = dependencies.heartbeats
@@ -322,13 +323,13 @@ class _Session:
             *ticks,
             Tick(name="drain", seconds=PACE, run=self._drain, at_once=False),
             Tick(name="pull", seconds=settings.pull_interval, run=self._link.pull, at_once=False),
-            Tick(name="resume", seconds=settings.pull_interval, run=self._resume, at_once=False),
+            Tick(name="resume", seconds=settings.pull_interval, run=self._worker.try_resume, at_once=False),
             Tick(
                 name="schedule",
                 seconds=min(offline_schedule.MAX_INTERVAL, settings.pull_interval),
                 run=self._schedule.tick,
             ),
-            Tick(name="prune", seconds=DAY, run=self._prune),
+            Tick(name="prune", seconds=DAY, run=self._worker.prune),
         ]
 
     def _reading(self, collector: Collector) -> Callable[[], Awaitable[None]]:
@@ -350,17 +351,12 @@ class _Session:
     async def _refresh(self) -> None:
         await self.tokens.renew(await self.tokens.access())
 
-    async def _resume(self) -> None:
-        try:
-            self._worker.resume()
-        except SpoolError as error:
-            log.error("event=orders_unread reason=%r", error.message)
-
-    async def _prune(self) -> None:
-        try:
-            await self._worker.prune()
-        except NannyError as error:
-            log.warning("event=not_pruned reason=%r", error.message)
+    def _on_link(self, reason: str) -> None:
+        """Record why there is no link; a control plane that was away may come back with an older database."""
+        self._link_status.note(reason)
+        self._worker.recovery.doubt()
+        for collector in self._collectors if reason else ():
+            collector.resend()
 
     async def run(self, stop: asyncio.Event) -> bool:
         """Run until stopped; return True if the control plane permanently refused the identity."""

@@ -84,6 +84,8 @@ class Order:
     #: The claim generated before requesting the start, and the fencing token received for it; 0 means none.
     claim: str = ""
     lease: int = 0
+    #: When the spool last changed it, in seconds since the epoch.
+    changed_at: float = field(default=0.0, compare=False)
 
 
 class Refused(Exception):

@@ -6,6 +6,7 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -24,6 +25,8 @@ POLL_INTERVAL = 5.0
 SETTLED = 1.0
 #: Seconds until the jobs' token is read again, which starts the helper; the same after a failure; and its time limit.
 TOKEN_INTERVAL, TOKEN_RETRY, TOKEN_DEADLINE = 3600.0, 300.0, 30.0
+#: Seconds after which a requested reading is repeated: Proxmox VE lists a guest's status up to ten seconds late.
+STATUS_LAG = 12.0
 #: Statuses from a control plane that accepts the policy only as part of readings.
 _NO_ROUTE = frozenset({404, 405})
 
@@ -53,6 +56,7 @@ class PolicyWatch:
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _stat(context.policy_file)
         self._wakeup, self._reported = asyncio.Event(), False
+        self._repeat: tuple[float, Callable[[], None]] | None = None
 
     def refresh(self) -> bool:
         """Read the file if it has changed; return whether the policy has.
@@ -101,6 +105,7 @@ class PolicyWatch:
             return
         self._renew(about)
         hasten(about)
+        self._repeat = self._clock() + STATUS_LAG, partial(hasten, about)
 
     def _renew(self, name: str) -> None:
         for user in self._users:
@@ -116,6 +121,9 @@ class PolicyWatch:
             if self._wakeup.is_set():
                 self._wakeup.clear()
                 await self._settle()
+            if self._repeat is not None and self._clock() >= self._repeat[0]:
+                self._repeat[1]()
+                self._repeat = None
             # An order may be waiting for a changed policy, so the token is then read in the next round.
             if not self.refresh() and self._clock() >= self._token_due:
                 await self._refresh_token()

@@ -42,7 +42,7 @@ CREATE TABLE IF NOT EXISTS readings (
 ) STRICT;
 """
 _ACCEPT = "INSERT INTO orders (id, kind, record, state, changed_at) VALUES (?,?,?,?,?) ON CONFLICT DO NOTHING"
-_ORDER = "id, kind, record, state, finding, reason, claim, lease"
+_ORDER = "id, kind, record, state, finding, reason, claim, lease, changed_at"
 #: Columns that spools of earlier releases do not have.
 _ADDED = {"claim": "TEXT NOT NULL DEFAULT ''", "lease": "INTEGER NOT NULL DEFAULT 0"}
 
@@ -103,6 +103,21 @@ class Spool:
         query = f"SELECT {_ORDER} FROM orders WHERE state NOT IN ({marks}) ORDER BY seq"  # noqa: S608
         with self._translate_errors():
             return [_order(row) for row in self._db.execute(query, sorted(ENDED))]
+
+    def begun(self, agent_id: str, count: int, offset: int) -> list[Order]:
+        """Return an agent's orders that run or whose result was sent, newest first, without investigations."""
+        query = (
+            f"SELECT {_ORDER} FROM orders WHERE state IN (?,?,?) AND kind != 'investigation' "  # noqa: S608
+            "AND json_extract(CAST(record AS TEXT), '$.agent_id') = ? ORDER BY seq DESC LIMIT ? OFFSET ?"
+        )
+        states = State.STARTED, State.DELIVERED, State.UNDELIVERABLE
+        with self._translate_errors():
+            return [_order(row) for row in self._db.execute(query, (*states, agent_id, count, offset))]
+
+    def redelivered(self, order_id: str) -> None:
+        """Record that a refused result was accepted after all. Raises DiskFull, SpoolError."""
+        with self._write() as db:
+            db.execute("UPDATE orders SET state=?, reason='' WHERE id=?", (State.DELIVERED, order_id))
 
     def move(self, order_id: str, state: State, reason: str = "") -> None:
         """Set an order's state, unless it has ended. Raises DiskFull, SpoolError."""
@@ -295,11 +310,13 @@ def _named(path: Path) -> Iterator[None]:
         raise SpoolError(f"{path} cannot be used: {error.strerror}.") from error
 
 
-def _order(row: tuple[str, Any, bytes, str, bytes | None, str, str, int]) -> Order:
-    order_id, kind, record, state, finding, reason, claim, lease = row
+def _order(row: tuple[str, Any, bytes, str, bytes | None, str, str, int, float]) -> Order:
+    order_id, kind, record, state, finding, reason, claim, lease, changed_at = row
     known = msgspec.json.decode(record)
     order = Order(id=order_id, kind=kind, record=known, state=State(state), reason=reason, claim=claim, lease=lease)
-    return replace(order, finding=msgspec.json.decode(finding, type=Finding)) if finding else order
+    return replace(
+        order, changed_at=changed_at, finding=msgspec.json.decode(finding, type=Finding) if finding else None
+    )
 
 
 def peek(path: Path) -> Counts | None:

@@ -13,6 +13,7 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.operations import OPERATIONS, Operation
 from nanny_ops.agent.order import ENDED, Deferred, Finding, Order, Refused, State, Withdrawn
 from nanny_ops.agent.order_session import OrderSession, make_claim
+from nanny_ops.agent.recovery import Recovery
 from nanny_ops.agent.spool import Spool
 from nanny_ops.errors import NannyError, Rejected, SpoolError
 from nanny_ops.machine.verbs import DeleteJob
@@ -53,6 +54,7 @@ class Worker:
         self._make_claim = make_claim
         #: Set by each event about an order, to wake it if it is waiting.
         self._wakeups: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self.recovery = Recovery(context, spool, self._deliver_again)
 
     def renew(self, context: Context) -> None:
         """Use a new policy for future orders; running orders keep the one they started with."""
@@ -71,24 +73,38 @@ class Worker:
             self._accept(order)
 
     def resume(self) -> None:
-        """Resume every unfinished order that is not running."""
+        """Resume every unfinished order that is not running, and send what the control plane may have lost."""
+        self.recovery.start()
         for order in sorted(self._spool.unfinished(), key=lambda entry: entry.state not in _FIRST):
             self._begin(order.id, self._process(order.id))
 
+    async def try_resume(self) -> None:
+        """Resume as a periodic task, which only logs an unreadable spool."""
+        try:
+            self.resume()
+        except SpoolError as error:
+            log.error("event=orders_unread reason=%r", error.message)
+
     async def prune(self) -> None:
         """Delete old ended orders, and clean up after those whose cleanup was interrupted by the agent's exit."""
-        for order_id in [*self._spool.prune(), *self._spool.recently_ended()]:
+        try:
+            ended = [*self._spool.prune(), *self._spool.recently_ended()]
+        except SpoolError as error:
+            log.warning("event=not_pruned reason=%r", error.message)
+            return
+        for order_id in ended:
             await self._clean_up(self._context.machine.do(DeleteJob(job_id=order_id)), order_id)
 
     async def idle(self) -> None:
         """Wait until no order is under way."""
-        while self._tasks:
-            await asyncio.wait(list(self._tasks.values()))
+        while tasks := [*self._tasks.values(), *filter(None, [self.recovery.task])]:
+            await asyncio.wait(tasks)
 
     async def close(self) -> None:
         """Cancel the tasks of all orders; running jobs continue outside this process."""
         for task in self._tasks.values():
             task.cancel()
+        await self.recovery.close()
         await self.idle()
 
     def _read(self, topic: str, record: dict[str, Any]) -> Order | None:
@@ -111,6 +127,9 @@ class Worker:
             return
         if known is not None and known.state in ENDED:
             log.info("event=order_known operation=%s state=%s", order.id, known.state)
+            if known.state is not State.UNDELIVERABLE:  # or a refused result would be sent at every poll
+                self.recovery.doubt(order.id)
+                self.recovery.start()
             return
         if new:
             log.info("event=order_received operation=%s kind=%s", order.id, order.kind)
@@ -232,10 +251,20 @@ class Worker:
                 raise
             log.error("event=undeliverable operation=%s reason=%r", order.id, error.message)
             self._end(order.id, State.UNDELIVERABLE, error.message)
+            if error.details.get("status") == 404:
+                self.recovery.doubt()
+                self.recovery.start()
             return
         log.info("event=delivered operation=%s kind=%s outcome=%s", order.id, order.kind, finding.outcome)
         self._end(order.id, State.DELIVERED)
         await self._clean_up(operation.clean_up(order.id), order.id)
+
+    async def _deliver_again(self, order: Order, finding: Finding) -> None:
+        operation = self._operations[order.kind]
+        await operation.deliver(order, finding)
+        if order.state is State.UNDELIVERABLE:
+            self._spool.redelivered(order.id)
+            await self._clean_up(operation.clean_up(order.id), order.id)
 
     def _end(self, order_id: str, state: State, reason: str = "") -> None:
         self._spool.move(order_id, state, reason)

@@ -57,6 +57,7 @@ from nanny_ops.protocol.reboot import (
     RebootRecord,
     RebootRequest,
 )
+from nanny_ops.protocol.recovery import KnownOrders, LostOrders, RecoveredOrder
 from nanny_ops.protocol.release import Release
 from nanny_ops.protocol.rollout import PlanApprovalRequest, Rollout, RolloutPlan, RolloutRequest, RolloutTarget
 from nanny_ops.protocol.schedule import (
@@ -110,6 +111,8 @@ REQUESTS = (
     ScheduleRunRequest,
     OfflineScheduleRequest,
     OfflineStart,
+    KnownOrders,
+    RecoveredOrder,
     SigningKeyUpload,
     Endorsement,
     InvestigationRequest,
@@ -177,6 +180,7 @@ ANSWERS = (
     InventoryAnswer,
     AckAnswer,
     OpenOperations,
+    LostOrders,
     ScriptDigest,
     PatchOperation,
     PatchBatch,

@@ -21,6 +21,9 @@ class Collector(Protocol):
     def renew(self, context: Context) -> None:
         """Switch to another policy and report it in full with the next reading."""
 
+    def resend(self) -> None:
+        """Report everything with the next reading, since the control plane may have lost earlier ones."""
+
     async def collect(self) -> list[Reading]:
         """Return the readings in the order in which they must be sent. Raises MachineError."""
 

@@ -35,6 +35,10 @@ class Metrics:
         """Report another policy from now on."""
         self._policy, self._readings = policy.report(context.policy, context.policy_file, context.job_token), 0
 
+    def resend(self) -> None:
+        """Report the policy with the next reading."""
+        self._readings = 0
+
     async def collect(self) -> list[Reading]:
         """Return one reading. Raises MachineError."""
         values = (await self._machine.do(ReadMetrics())).values

@@ -51,6 +51,10 @@ class Proxmox:
         del context
         self._doubtful = True
 
+    def resend(self) -> None:
+        """Report unchanged objects too with the next reading."""
+        self._acknowledged = 0
+
     async def collect(self) -> list[Reading]:
         """Return the reports of one reading, in the legacy format if the control plane needs it.
 

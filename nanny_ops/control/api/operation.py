@@ -1,4 +1,4 @@
-"""Routes for agents: list open operations, claim them and renew their leases."""
+"""Routes for agents: list open operations, claim them, renew their leases, and give back those that were lost."""
 
 from typing import Annotated, Any, Literal
 
@@ -7,11 +7,12 @@ from fastapi import Query
 from nanny_ops.control.api.problem import FLAT
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsAgent, Control, State
-from nanny_ops.control.services import lease
+from nanny_ops.control.services import lease, recovery
 from nanny_ops.control.services import operation as service
 from nanny_ops.control.services.capacity import bounds_of
 from nanny_ops.errors import Forbidden, TargetBusy
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, Renew
+from nanny_ops.protocol.recovery import KnownOrders, LostOrders, RecoveredOrder
 
 router = Router(tags=["operations"], responses=FLAT)
 ANSWERS: dict[int | str, dict[str, Any]] = {
@@ -54,6 +55,19 @@ async def renew_operation_lease(
     """Renew the lease of a running operation; ``proceed`` says whether the agent should continue."""
     renewal, now = body or Renew(), control.clock()
     return await control.database.write(lambda tx: lease.renew(tx, agent, operation_id, renewal, now))
+
+
+@router.post("/api/operations/lost")
+async def find_lost_operations(body: KnownOrders, agent: AsAgent, control: Control) -> LostOrders:
+    """List those of the agent's orders that have no result here, as after a restore from a backup."""
+    days, now = control.settings.operation_retention_days, control.clock()
+    return LostOrders(ids=await control.database.read(lambda tx: recovery.find_lost(tx, agent, body, days, now)))
+
+
+@router.post("/api/operations/{operation_id}/recover", responses=ANSWERS)
+async def recover_operation(operation_id: str, body: RecoveredOrder, agent: AsAgent, control: Control) -> AckAnswer:
+    """Record a lost order that the agent has begun, so that its result is accepted. Idempotent."""
+    return await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
 
 
 def to_answer(control: State, reply: lease.Reply) -> AckAnswer:

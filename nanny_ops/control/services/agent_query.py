@@ -1,4 +1,4 @@
-"""Queries to agents when an order is placed, since their last report may be outdated.
+"""Queries to agents when an order is placed or has ended, since their last report may be outdated.
 
 A query is an event that is sent once and never replayed. The answer is an ordinary report: its policy, or a reading of
 Proxmox VE.
@@ -11,13 +11,16 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import availability
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import fact as facts
 from nanny_ops.control.store import policy as policies
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.operation import Operation
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import QUESTIONS
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.realtime import About
 
 TOPIC = "questions"
@@ -69,6 +72,18 @@ def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None
 def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
     """Ask agents that reported a missing privilege to read Proxmox VE again."""
     ask(tx, facts.agents_missing_rights(tx, agent_ids), "proxmox", now)
+
+
+def request_inventory(tx: Tx, ended: Operation, now: datetime) -> None:
+    """Ask for an inventory after an order that has moved, started or stopped guests; else it would lag for minutes."""
+    rolled_back = ended.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
+    power_cycled = ended.kind == "reboot" or rolled_back or ended.request.get("start_stopped")
+    if ended.vmid and ended.started_at and power_cycled:
+        ask(tx, [ended.agent_id], "proxmox", now)
+    elif ended.kind == "drain" and ended.started_at and ended.request.get("action") != "check":
+        agent = agents.find(tx, ended.agent_id)
+        members = availability.hosts(tx, ended.team_id, agent.cluster_pk or agent.id) if agent else []
+        ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 
 
 def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:

@@ -53,7 +53,8 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
         raise Conflict(f"The operation is {operation.status}; it cannot become {to}.", status=operation.status)
     changed = {**values, "status": to.value, "updated_at": micros(now)}
     if to in ENDED:
-        changed.setdefault("finished_at", micros(now))
+        # A recovered order knows its end before its result arrives.
+        changed.setdefault("finished_at", (operation.status == Status.RUNNING and operation.finished_at) or micros(now))
     store.change(tx, operation.id, **changed)
     moved = replace(operation, **changed)
     emit_status(tx, moved)
@@ -63,6 +64,7 @@ def move(tx: Tx, operation: Operation, to: Status, now: datetime, **values: Any)
         breaker.record_result(tx, moved, now)
         emit_end(tx, moved, now)
         parent_order.wake_parent(tx, moved, now)
+        agent_query.request_inventory(tx, moved, now)
     return moved
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.services import lease, order_kind, request_key
+from nanny_ops.control.services import lease, order_kind, parent_order, request_key
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.order_kind import Draft
 from nanny_ops.control.services.principal import HostAgent, Person
@@ -22,6 +22,8 @@ from nanny_ops.protocol.operation import GOOD, MOVES, AnyKind, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 
 MAX_EXPIRY = timedelta(days=30)
+#: Attempts of a step that are looked up at once.
+ATTEMPTS = 8
 
 
 def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: datetime) -> tuple[Operation, bool]:
@@ -36,6 +38,26 @@ def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: da
         return earlier, False
     order = draft(tx, person, kind, agent, request, now)
     return operations.create(tx, replace(order, request_key=idempotency.name, request_digest=idempotency.digest)), True
+
+
+def place_step(tx: Tx, child: Operation, place: str, now: datetime) -> Operation:
+    """Place an order that changes a target for its parent, or take over the one that was recovered for this step.
+
+    Its ID follows from parent, ``place``, kind and attempt. A parent that repeats the step after the database has gone
+    back in time thus sends an order that the agent knows, and gets its result instead of a second run.
+    """
+    name, first = f"{child.batch_id}/{place}/{child.kind}", 0
+    while True:  # ends, since there are only so many attempts
+        ids = [f"{child.kind}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{name}/{n}')}" for n in range(first, first + ATTEMPTS)]
+        known = store.get_many(tx, ids)
+        for found in (known[key] for key in ids if key in known):
+            if found.batch_id is None and (found.agent_id, found.target) == (child.agent_id, child.target):
+                adopted = operations.change(tx, found, batch_id=child.batch_id, created_by=child.created_by)
+                parent_order.wake_parent(tx, adopted, now)
+                return adopted
+        if free := [key for key in ids if key not in known]:
+            return operations.create(tx, replace(child, id=free[0]))
+        first += ATTEMPTS
 
 
 def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> Operation:

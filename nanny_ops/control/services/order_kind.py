@@ -11,7 +11,7 @@ from functools import cache
 from importlib import import_module
 from typing import Any, Generic, Literal, TypeVar, cast, get_args
 
-from msgspec import to_builtins
+from msgspec import convert, to_builtins
 
 from nanny_ops.control.services import order_target, policy
 from nanny_ops.control.services import script as scripts
@@ -124,6 +124,10 @@ class OrderKind(Generic[Request, Result, Response]):
             created_at=stamp(from_micros(operation.created_at)),
             expires_at=stamp(from_micros(operation.expires_at)),
         )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        return convert(record, OrderRecord).spec
 
     def to_response(self, operation: Operation) -> Response:
         """Return an order as the API shows it."""

@@ -6,6 +6,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.services import (
     audit,
     guest_system,
@@ -113,6 +115,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             created_at=stamp(from_micros(operation.created_at)),
             status=operation.status,
         )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, PatchRecord)
+        return {**{name: getattr(sent, name) for name in SPEC_FIELDS}, **options.to_stored(sent)}
 
     def to_response(self, operation: Operation) -> PatchOperation:
         """Return a patch as the API shows it, without its packages."""

@@ -9,6 +9,8 @@ from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import order as orders
 from nanny_ops.control.services import policy, upkeep
@@ -83,6 +85,11 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
             expires_at=stamp(from_micros(operation.expires_at)),
             created_at=stamp(from_micros(operation.created_at)),
         )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, PruneRecord)
+        return {"snapshots": [asdict(item) for item in sent.snapshots], "timeout_seconds": sent.timeout_seconds}
 
     def to_response(self, operation: Operation) -> Prune:
         """Return an order as the API shows it."""

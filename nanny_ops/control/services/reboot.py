@@ -6,6 +6,8 @@ An agent reports the marks of its target before and after: a boot id, or the sta
 from datetime import datetime, timedelta
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.services import order_target, policy
 from nanny_ops.control.services.capability import VM_REBOOT, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
@@ -75,6 +77,11 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             keep_quorum=operation.request.get("keep_quorum", False),
             force=operation.request.get("force", False),
         )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, RebootRecord)
+        return {"reason": plain(sent.reason), "timeout_seconds": sent.timeout_seconds, "force": sent.force}
 
     def to_response(self, operation: Operation) -> Reboot:
         """Return a reboot as the API shows it."""

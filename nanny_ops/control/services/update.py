@@ -3,6 +3,8 @@
 from datetime import datetime
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.services import policy
 from nanny_ops.control.services.capability import SELF_UPDATE, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
@@ -69,6 +71,12 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
             created_at=stamp(from_micros(operation.created_at)),
             **operation.request,
         )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, UpdateRecord)
+        names = ("release_id", "version", "sha256", "size", "force", "timeout_seconds")
+        return {name: getattr(sent, name) for name in names}
 
     def to_response(self, operation: Operation) -> Update:
         """Return an update as the API shows it."""

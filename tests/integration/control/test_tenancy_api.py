@@ -65,6 +65,7 @@ PLAYED: dict[str, Any] = {
 BODIES: dict[str, dict[str, Any]] = {
     "/api/operations/{operation_id}/steps": {"json": {"steps": []}},
     "/api/operations/{operation_id}/ack": {"json": {"state": "running"}},
+    "/api/operations/{operation_id}/recover": {"json": {"record": {}, "started_at": "2026-01-31T02:00:00Z"}},
     "/api/operations/{operation_id}/renew": {"json": {"lease": 1}},
     "/api/operations/{operation_id}/output": {"json": {"stream": "stdout", "offset": 0, "text": "x"}},
     "/api/patches/{operation_id}/results": {"files": {"metadata": (None, "{}", "application/json")}},

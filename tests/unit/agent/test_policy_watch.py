@@ -176,3 +176,17 @@ def test_the_token_of_the_helper_is_reported_with_the_policy(
     owner.live(lambda: owner.watch.on_question("policy", lambda _name: None), 1)
     assert owner.told()[0]["job_token"]["state"] == state
     assert [given.job_token and given.job_token.state for given in owner.user.given] == [state]
+
+
+def test_a_requested_reading_is_repeated_when_proxmox_has_caught_up(
+    owner: Owner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(policy_watch, "POLL_INTERVAL", 0.01)
+    hastened: list[str] = []
+
+    def ask() -> None:
+        owner.watch.on_question("proxmox", hastened.append)
+        owner.now += policy_watch.STATUS_LAG
+
+    owner.live(ask, 1)
+    assert hastened == ["proxmox", "proxmox"]
