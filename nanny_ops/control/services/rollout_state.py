@@ -1,7 +1,7 @@
 """A rollout within one transaction: its changes of state, each with its event."""
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Self
 
@@ -10,6 +10,7 @@ import msgspec
 from nanny_ops.control.services import change, rollout_plan
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.store import rollout as store
+from nanny_ops.control.store.availability import LockedGuest, locked_guests
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.rollout import Progress, RingProgress
@@ -37,6 +38,7 @@ class Run:
     progress: Progress
     request: RolloutRequest
     now: datetime
+    _locked: dict[str, list[LockedGuest]] = field(default_factory=dict, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: Operation, now: datetime) -> Self:
@@ -55,6 +57,12 @@ class Run:
     def counts(self) -> Counter[str]:
         """Return the number of all targets by state."""
         return sum(store.counts(self.tx, self.order.id).values(), Counter())
+
+    def locked_guests(self, scope: str) -> list[LockedGuest]:
+        """Return the guests of a cluster or a standalone host that Proxmox VE has locked."""
+        if scope not in self._locked:
+            self._locked[scope] = locked_guests(self.tx, scope)
+        return self._locked[scope]
 
     def save(self) -> None:
         """Write the progress."""

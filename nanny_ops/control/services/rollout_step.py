@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import rollout_ring, rollout_target, rollout_window
+from nanny_ops.control.services import rollout_lock, rollout_plan, rollout_ring, rollout_target, rollout_window
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.services.occurrence import Span
 from nanny_ops.control.services.rollout_state import Run, summary
@@ -75,9 +75,23 @@ def _advance_ring(run: Run) -> datetime | None:
     if not (counts["pending"] or counts["running"]):
         return _finish_ring(run)
     next_at = _work(run, fleet, ready, counts["running"])
-    if any(target.state not in {"pending", "running"} for target in ready):
+    if any(target.state not in {"pending", "running"} for target in ready) or _postpone_locked(run, ready):
         return run.now
     return min(next_at, run.now + RECHECK) if len(ready) < counts["pending"] else next_at
+
+
+def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
+    """Move the locked targets of a ring that has otherwise passed to the last ring; return whether there were any."""
+    progress = run.progress
+    if run.ring is progress.rings[-1] or progress.state not in ACTIVE or not any(map(rollout_lock.is_waiting, ready)):
+        return False
+    if not (run.ring_counts()["succeeded"] and rollout_lock.are_all_that_is_left(run)):
+        return False
+    for target in ready:
+        rollout_target.update(run, target, ring=len(progress.rings) - 1)
+    # The hash covers the rings of the targets, and this move must not cost the approvals.
+    progress.plan_hash = rollout_plan.load(run.tx, progress, run.request).digest()
+    return True
 
 
 def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) -> datetime:
@@ -89,8 +103,8 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
         return run.now
     run.progress.window_end = micros(current.end)
     blocked = ""
-    # Patched targets go first, so that no reboot waits for the rest of the ring.
-    for target in sorted(ready, key=lambda target: target.step == "patch"):
+    # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
+    for target in sorted(ready, key=lambda target: (target.step == "patch", rollout_lock.is_waiting(target))):
         if running >= run.ring["concurrency"]:
             break
         if (latest := current.end - rollout_target.needs(target)) <= run.now:

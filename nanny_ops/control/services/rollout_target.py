@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.services import estimate, rollout_order
+from nanny_ops.control.services import estimate, rollout_lock, rollout_order
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.availability import Availability, Obstacle
@@ -56,7 +56,7 @@ def collect(run: Run) -> list[tuple[Target, Operation]]:
         elif child.status in OPEN:
             still_open.append((target, child))
         else:
-            update(run, target, **_after(run, target, child))
+            update(run, target, **{"waiting_since": None} | _after(run, target, child))
     return still_open
 
 
@@ -74,7 +74,7 @@ def withdraw(run: Run, target: Target, order_id: str) -> None:
     child = orders.get(run.tx, order_id, None, [target.team_id])  # locked: its agent may be asking to begin
     if child is not None and child.status in {Status.PENDING, Status.DELIVERED}:
         operations.cancel(run.tx, child, WITHDRAWN, run.now)
-        update(run, target, state="pending", reason="")
+        update(run, target, state="pending", reason="", waiting_since=None)
 
 
 def verify(run: Run, fleet: Availability, target: Target) -> bool:
@@ -105,6 +105,8 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
         update(run, target, state="skipped", reason=GONE)
     elif fleet.down_reason(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
         update(run, target, state="skipped", reason="It is stopped.")
+    elif locked := rollout_lock.find(run, target, machine):
+        update(run, target, **_await_lock(run, target, locked))
     elif obstacle := _obstacle(run, fleet, target, machine):
         _wait(run, target, obstacle)
     else:
@@ -133,8 +135,16 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
     return None
 
 
-def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
+def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
     since = target.waiting_since or micros(run.now)
+    if not rollout_lock.is_overdue(run, reason, since):
+        return {"state": "pending", "reason": reason, "waiting_since": since}
+    advice = "If no task runs, remove the lock with 'pct unlock' or 'qm unlock'."
+    return not_started(target, Outcome.BLOCKED, f"{reason.partition(':')[0]} for too long. {advice}")
+
+
+def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
+    since = (None if rollout_lock.is_waiting(target) else target.waiting_since) or micros(run.now)
     if obstacle.kind == "busy":
         update(run, target, reason=obstacle.reason, waiting_since=None)
     elif obstacle.kind == "permanent" or since <= micros(run.now - timedelta(seconds=run.request.wait_seconds)):
@@ -154,7 +164,8 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
     operations.create(run.tx, replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec))
     placed = target.orders | {target.step: child.id}
-    update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=None)
+    since = target.waiting_since if rollout_lock.is_waiting(target) else None  # the order may meet the lock again
+    update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
 
 
 def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
@@ -170,7 +181,8 @@ def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
         return _after_probe(run, target, child)
     ended = {"outcome": child.outcome, "reason": child.reason}
     if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
-        return ended | {"state": "failed"}
+        locked = rollout_lock.met_by(child)
+        return _await_lock(run, target, locked) if locked else ended | {"state": "failed"}
     if target.step == "reboot":
         return {"state": "pending", "step": "probe", "reason": ""}
     return ended | _after_patch(run, child)

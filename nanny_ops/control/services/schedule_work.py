@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from nanny_ops.control.services import maintenance, offline_order, rollout, rollout_plan, schedule_terms
+from nanny_ops.control.services import maintenance, offline_order, rollout, rollout_lock, rollout_plan, schedule_terms
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.rollout_state import Run as RolloutRun
 from nanny_ops.control.store import offline_schedule as offline_store
@@ -57,6 +57,8 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     earlier = _unfinished(tx, schedule)
     if earlier is not None and (state := _state(tx, earlier)) in STOPPED:
         return Started("blocked", earlier.id, f"{earlier.id} is {state}; resume or abort it.")
+    if earlier is not None and _gives_way(tx, schedule, earlier, now):
+        earlier = None
     held = offline_order.place(tx, schedule, run, now)
     if earlier is not None:
         return Started("open", earlier.id, "" if earlier.status == Status.PENDING else "Earlier work continues.")
@@ -129,6 +131,19 @@ def result(tx: Tx, run: Run) -> str:
 def order_ids(run: Run) -> dict[str, str]:
     """Return ``rollout_id`` and ``maintenance_id`` of a run."""
     return {f"{kind}_id": run.order_id if run.order_id.startswith(kind) else "" for kind in ("rollout", "maintenance")}
+
+
+def _gives_way(tx: Tx, schedule: Schedule, earlier: Operation, now: datetime) -> bool:
+    """End a rollout that only waits for locked guests, so that the other targets do not lose this window to them.
+
+    One with approvals continues, since a new one would have to be approved while its window is open.
+    """
+    if earlier.kind != "rollout" or schedule.request["approvers"]:
+        return False
+    run = RolloutRun.load(tx, earlier, now)
+    if run.ring is not run.progress.rings[-1] or not rollout_lock.are_all_that_is_left(run):
+        return False
+    return rollout.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
 
 
 def _unfinished(tx: Tx, schedule: Schedule) -> Operation | None:

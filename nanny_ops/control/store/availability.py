@@ -27,6 +27,9 @@ _HOSTS = (
 _GUESTS = select(*(guests.c[name] for name in GuestSummary._fields)).where(
     guests.c.scope == _SCOPE, guests.c.gone_at.is_(None)
 )
+_LOCKED = select(*guests.c["vmid", "name", "node", "lock"]).where(
+    guests.c.scope == _SCOPE, guests.c.gone_at.is_(None), guests.c.lock != ""
+)
 _TAGGED = (
     select(guests.c.scope)
     .where(guests.c.team_id == _TEAM, guests.c.tags != "", guests.c.tags.icontains(bindparam("tag")))
@@ -64,6 +67,20 @@ class ClusterState(NamedTuple):
     quorate: int
     size: int
     ha: list[dict[str, Any]] | None
+
+
+class LockedGuest(NamedTuple):
+    """A guest with the lock of Proxmox VE, such as ``backup``."""
+
+    vmid: int
+    name: str
+    node: str
+    lock: str
+
+
+def locked_guests(tx: Tx, scope: str) -> list[LockedGuest]:
+    """Return the guests of a scope that were locked at their last report."""
+    return list(starmap(LockedGuest, tx.connection.execute(_LOCKED, {"scope": scope}).all()))
 
 
 def hosts(tx: Tx, team_id: str, scope: str) -> list[Host]:

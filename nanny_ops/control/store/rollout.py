@@ -92,7 +92,7 @@ _IN_STATE = TARGETS.where(
 _COUNTS = (
     select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_IN_ROLLOUT).group_by("state", "ring")
 )
-_MUTABLE_COLUMNS = ("node", "state", "step", "outcome", "reason", "orders", "waiting_since")
+_MUTABLE_COLUMNS = ("ring", "node", "state", "step", "outcome", "reason", "orders", "waiting_since")
 
 
 def add(tx: Tx, progress: Progress) -> None:
