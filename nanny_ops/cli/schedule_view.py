@@ -8,7 +8,7 @@ from datetime import date
 from typing import Any
 
 from nanny_ops.cli.table import age, shortened, show, show_one
-from nanny_ops.cli.value_format import written
+from nanny_ops.cli.value_format import printable, written
 from nanny_ops.cli.window_view import between, period
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
 
@@ -62,6 +62,8 @@ def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
         "description": schedule.description,
     }
     show_one(asdict(schedule) if as_json else to_row(schedule) | more, as_json=as_json)
+    for warning in () if as_json else schedule.warnings or ():
+        print(f"Warning: {printable(warning)}", file=sys.stderr)
 
 
 def show_month(calendar: ScheduleCalendar) -> None:

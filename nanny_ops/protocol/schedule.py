@@ -76,6 +76,8 @@ class Schedule(ScheduleRequest):
     created_by: str
     created_at: str
     updated_at: str
+    #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
+    warnings: list[str] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,9 +1,11 @@
-"""What the configuration of a guest says about its backups."""
+"""What the configuration of a guest says about its snapshots and backups."""
 
 import re
 from collections.abc import Mapping
 from typing import Any
 
+#: Free bytes that a storage needs for a snapshot, which grows with every change.
+MIN_FREE_BYTES = 1024**3
 _MOUNT, _DISK = re.compile(r"mp\d+"), re.compile(r"(?:scsi|virtio|sata|ide)\d+")
 
 

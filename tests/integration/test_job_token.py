@@ -1,15 +1,23 @@
 """The privileges of the jobs' token, read with the agent's own token from the lab's Proxmox VE."""
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from nanny_ops.errors import ProxmoxForbidden
+from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, POWERLESS_TOKEN, Lab
 from nanny_ops.machine.perform import perform
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.verbs import ProxmoxAccess, ReadPrivileges
 from nanny_ops.protocol.policy import JobToken
+
+
+@pytest.fixture(scope="module")
+def proxmox_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with Lab(LabPlan(real=0), tmp_path_factory.mktemp("lab"), cache=tmp_path_factory.mktemp("cache")) as lab:
+        yield lab
 
 
 def read(lab: Lab, reader: str, token_id: str, folder: Path) -> JobToken:

@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Depends, Query, Request, Response
 
-from nanny_ops.control.api import state
+from nanny_ops.control.api import agent_query, state
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
@@ -100,7 +100,7 @@ async def create_schedule(
         return replace(shown, id="")
     created = await _write(control, lambda tx, now: service.create(tx, person, request, now, checked))
     response.headers["Location"] = f"/api/schedules/{created.id}"
-    return created
+    return replace(created, warnings=shown.warnings)
 
 
 @router.get("")
@@ -137,10 +137,8 @@ async def get_schedule_feed(
 
 @router.get("/{schedule_id}", responses=MISSING)
 async def get_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
-    """Show a schedule with its next occurrence and its last run."""
-    return await control.database.read(
-        lambda tx: schedule_view.to_response(tx, service.visible(tx, person, schedule_id), control.clock())
-    )
+    """Show a schedule with its next occurrence, its last run, and what will not work in the next ones."""
+    return await control.database.read(lambda tx: _forecast(tx, service.visible(tx, person, schedule_id), control))
 
 
 @router.put("/{schedule_id}", responses=REFUSED)
@@ -151,7 +149,8 @@ async def replace_schedule(
     request, shown, checked = await _check(control, person, schedule_id, body)
     if dry:
         return shown
-    return await _write(control, lambda tx, now: service.change(tx, person, shown.id, request, now, checked))
+    changed = await _write(control, lambda tx, now: service.change(tx, person, shown.id, request, now, checked))
+    return replace(changed, warnings=shown.warnings)
 
 
 @router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
@@ -217,9 +216,13 @@ async def _check(
 
     def check(tx: Tx) -> tuple[ScheduleRequest, Schedule, int]:
         schedule, revision = service.draft(tx, person, key, request, control.clock())
-        return request, schedule_view.to_response(tx, schedule, control.clock()), revision
+        return request, _forecast(tx, schedule, control), revision
 
-    return await control.database.read(check)
+    return await agent_query.plan(control, check)
+
+
+def _forecast(tx: Tx, schedule: store.Schedule, control: State) -> Schedule:
+    return schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, control.clock()), control.clock())
 
 
 async def _write(control: State, step: Callable[[Tx, datetime], store.Schedule]) -> Schedule:

@@ -9,6 +9,8 @@ from dataclasses import asdict, fields
 from datetime import datetime, timedelta
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.services import agent_query
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import policy as store
@@ -18,7 +20,7 @@ from nanny_ops.control.store.script import Script
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agent import ReportedPolicy
 from nanny_ops.protocol.clock import from_micros, micros, stamp
-from nanny_ops.protocol.policy import PolicyReport
+from nanny_ops.protocol.policy import JobToken, PolicyReport
 
 #: Age from which a reported policy is not used to refuse orders.
 MAX_REPORT_AGE = timedelta(minutes=10)
@@ -69,7 +71,8 @@ def require_allowed(
 def _restored(report: store.ReportedPolicy) -> PolicyReport:
     """Decode a stored policy, ignoring fields that a later version has added."""
     known = {field.name for field in fields(PolicyReport)}
-    return PolicyReport(**{name: value for name, value in report.body.items() if name in known})
+    values = {name: value for name, value in report.body.items() if name in known}
+    return PolicyReport(**values | {"job_token": msgspec.convert(values.get("job_token"), JobToken | None)})
 
 
 def ingest(tx: Tx, agent: HostAgent, report: PolicyReport, now: datetime) -> None:

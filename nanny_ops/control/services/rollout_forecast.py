@@ -1,21 +1,20 @@
 """What a rollout is expected to do to each target, and when it is expected to end."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
-from functools import lru_cache
 from heapq import heappop, heappush
-from typing import Any, Literal
+from typing import Literal
 
-from nanny_ops.control.services import capacity, estimate, hold
+from nanny_ops.control.services import estimate, hold
 from nanny_ops.control.services.availability import Availability
+from nanny_ops.control.services.forecast import Forecast, Outlook, Work
 from nanny_ops.control.services.occurrence import Span
 from nanny_ops.control.services.selection import Candidate
-from nanny_ops.control.store import package_exception, selection, storage, upkeep
+from nanny_ops.control.store import package_exception, upkeep
 from nanny_ops.control.store import rollout_plan as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.package_exception import TaggedGuest
-from nanny_ops.control.store.proxmox import Guest
 from nanny_ops.control.store.rollout import RingProgress, Target
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
@@ -24,14 +23,12 @@ from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTer
 #: Packages that usually require a reboot; a container has no kernel of its own.
 KERNELS = ("linux-image-*", "proxmox-kernel-*", "pve-kernel-*", "kernel", "kernel-core", "kernel-default", "linux")
 CORE = ("libc6", "glibc", "musl", "systemd", "dbus")
-#: Types of storages on which only qcow2 volumes have snapshots.
-NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
 Entry = tuple[Target, PlannedTarget]
 #: Names of packages that are still worth a filter in the query.
 FEW_PACKAGES = 20
 
 
-class Forecast:
+class Planner:
     """Plans the targets of one rollout; it reads a cluster at a time, so ask for targets in the order of scopes."""
 
     def __init__(self, tx: Tx, team_id: str, terms: RolloutTerms, now: datetime) -> None:
@@ -44,16 +41,13 @@ class Forecast:
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, int] | None = None
-        self._storages: dict[tuple[str, str], str] = {}
         self._upkeep: dict[tuple[str, str], upkeep.Upkeep] = {}
-        self._guests: dict[tuple[str, int], Guest] = {}
 
-    def expect(self, machines: Collection[Candidate]) -> None:
+    def expect(self, machines: Sequence[Candidate], starts: Sequence[datetime]) -> None:
         """Read what is known of the targets that will be planned; call it before :meth:`plan`."""
         self._upkeep = upkeep.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
-        if self._terms.policy.mode != "dry-run" and self._terms.policy.protect != "none":
-            guests = [(machine.guest.scope, machine.guest.vmid) for machine in machines if machine.guest is not None]
-            self._guests = selection.get_guests(self._tx, guests)
+        work = Work(self._terms.policy, starts, [] if self._terms.reboot == "never" else ["reboot"])
+        self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
         """Return the row and the plan of a target."""
@@ -67,7 +61,8 @@ class Forecast:
         patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.MIN_SECONDS)
         patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
         rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
-        protection, gap = self._protection(machine)
+        outlook = self._forecast.of(machine)
+        obstacle = self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else ""
         planned = PlannedTarget(
             target=machine.target,
             name=machine.name,
@@ -76,9 +71,9 @@ class Forecast:
             packages=packages,
             dry_run_at=stamp_micros(looked_at),
             reboot=reboot,
-            protection=protection,
-            protection_gap=gap,
-            warning=self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else "",
+            protection=outlook.protection,
+            protection_gap=self._gap(machine, outlook),
+            warning=" ".join(filter(None, [*outlook.warnings, obstacle])),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
         )
@@ -91,7 +86,6 @@ class Forecast:
             self._scope, self._seen = scope, None
             only = self._terms.policy.only  # a name also matches with an architecture suffix
             self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
-            self._storages = {(item.node, item.name): item.kind for item in storage.of_scope(self._tx, scope).values()}
 
     def _last_listed(self, target: str) -> int | None:
         if self._seen is None:
@@ -125,35 +119,11 @@ class Forecast:
             return "yes"
         return "unknown" if packages is None else "no"
 
-    def _protection(self, machine: Candidate) -> tuple[Literal["none", "snapshot", "backup"], str]:
+    def _gap(self, machine: Candidate, outlook: Outlook) -> str:
         policy = self._terms.policy
-        if policy.mode == "dry-run":
-            return "none", ""
-        if machine.guest is None:
-            return "none", "A host has no snapshot or backup."
-        if policy.protect == "none":
-            return "none", "The policy asks for no snapshot or backup."
-        guest = self._guests.get((machine.guest.scope, machine.guest.vmid))
-        body = guest.body if guest else {}
-        if policy.protect != "require-backup":
-            return "snapshot", self._snapshot_gap(machine.node, body)
-        age = self._now.timestamp() - (body.get("backup") or {}).get("last_at", 0)
-        if policy.backup_storage or age <= policy.backup_max_age_hours * 3600:
-            return "backup", ""
-        return "backup", "No recent backup is known, and the policy names no storage for a new one."
-
-    def _snapshot_gap(self, node: str, body: dict[str, Any]) -> str:
-        disks = {key: str(value) for key, value in body.items() if value and _is_disk(key)}
-        for key, volume in sorted(disks.items()):
-            if key.startswith("unused") or "media=cdrom" in volume:
-                continue
-            if (found := capacity.VOLUME.match(volume)) is None:
-                return f"{key} is a bind mount or a device, which has no snapshots."
-            if (kind := self._storages.get((node, found[1]))) is None:
-                return f"The type of the storage {found[1]} is unknown."
-            if kind in NO_SNAPSHOTS and ".qcow2" not in volume:
-                return f"The storage {found[1]} ({kind}) has no snapshots of raw volumes."
-        return "" if disks else "Its disks are unknown."
+        if policy.mode == "dry-run" or policy.protect != "none":
+            return outlook.gap
+        return "The policy asks for no snapshot or backup." if machine.guest else "A host has no snapshot or backup."
 
     def _warning(self, machine: Candidate, *, reboots: bool) -> str:
         found = (reboots and self.fleet.reboot_obstacle(machine)) or self.fleet.service_obstacle(machine)
@@ -207,11 +177,6 @@ def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterato
         if (end := max(start, span.start) + length) <= span.end:
             return end
     return None
-
-
-@lru_cache(maxsize=1024)
-def _is_disk(key: str) -> bool:
-    return capacity.DISK.fullmatch(key) is not None
 
 
 def _matches(package: PlannedPackage, patterns: Sequence[str]) -> bool:

@@ -8,12 +8,12 @@ from datetime import datetime
 
 import msgspec
 
-from nanny_ops.control.services import patch, rollout_order, rollout_ring, rollout_window, selection
+from nanny_ops.control.services import patch, rollout_order, rollout_ring, rollout_window, selection, window
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.occurrence import Span
-from nanny_ops.control.services.rollout_forecast import Entry, Forecast, estimate_end
+from nanny_ops.control.services.rollout_forecast import Entry, Planner, estimate_end
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import rollout as store
 from nanny_ops.control.store.database import Tx
@@ -105,10 +105,10 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
     rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
     ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
-    forecast = Forecast(tx, team_id, request, now)
-    forecast.expect(targets)
+    planner = Planner(tx, team_id, request, now)
+    planner.expect(targets, _starts(tx, team_id, request, now))
     by_scope = sorted(ordered, key=lambda item: item[1][1].place)
-    entries = [forecast.plan(target, ring, position) for position, (ring, target) in by_scope]
+    entries = [planner.plan(target, ring, position) for position, (ring, target) in by_scope]
     return Plan(request, [ring for ring, _ in rings], sorted(entries, key=lambda entry: entry[0].position), skipped)
 
 
@@ -131,12 +131,15 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
     if reselect:
         with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
             return make(tx, progress.team_id, request, now)
-    plan, forecast = load(tx, progress, request), Forecast(tx, progress.team_id, request, now)
+    plan, planner = load(tx, progress, request), Planner(tx, progress.team_id, request, now)
     rows = [row for row, _ in plan.entries if (row.state, row.step) == ("pending", "patch")]
-    todo = [(row, machine) for row in rows if (machine := forecast.fleet.find(row.place))]
-    forecast.expect([machine for _, machine in todo])
+    todo = [(row, machine) for row in rows if (machine := planner.fleet.find(row.place))]
+    planner.expect(
+        [machine for _, machine in todo],
+        [max(span.start, now) for span in rollout_window.upcoming(tx, progress, now, 1)],
+    )
     for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
-        plan.entries[row.position] = (row, forecast.plan(machine, row.ring, row.position)[1])
+        plan.entries[row.position] = (row, planner.plan(machine, row.ring, row.position)[1])
     return plan
 
 
@@ -166,6 +169,14 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         estimate_seconds=int(((continuous_end or now) - now).total_seconds()),
         estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
     )
+
+
+def _starts(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> list[datetime]:
+    """Return when a rollout will begin; nothing if its window does not open again."""
+    if not request.window:
+        return [now]
+    spans = window.current_and_next(tx, window.WINDOWS.get(tx, [team_id], request.window).id, now)
+    return [max(span.start, now) for span in spans if span][:1]
 
 
 def _accepted(

@@ -7,8 +7,9 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le
 from fastapi import Response
 
+from nanny_ops.control.api import agent_query
 from nanny_ops.control.api import window as window_api
-from nanny_ops.control.services import patch_option, selection
+from nanny_ops.control.services import patch_option, schedule_forecast, selection
 from nanny_ops.control.services import schedule as schedules
 from nanny_ops.control.services import window as windows
 from nanny_ops.control.services.schedule_run import SCHEDULES
@@ -18,6 +19,7 @@ from nanny_ops.control.web.form import FormState
 from nanny_ops.control.web.form_values import read_record, split
 from nanny_ops.control.web.page import AsVisit, Visit, make_router, parse
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.clock import parse_stamp
 from nanny_ops.protocol.patch import Mode
 from nanny_ops.protocol.patch_order import Protect
 from nanny_ops.protocol.rollout import RebootRule
@@ -72,8 +74,13 @@ async def add_schedule(visit: AsVisit) -> Response:
         chosen = await control.database.read(
             lambda tx: selection.choose(tx, fields.team_id, request.select, request.exclude, start_stopped=False)
         )
+        starts = [parse_stamp(run.start) for run in runs.occurrences]
+        warnings = await agent_query.plan(
+            control, lambda tx: schedule_forecast.of_request(tx, fields.team_id, request, starts, visit.now)
+        )
         visit.request.state.refused = FormState(sent)
-        return visit.render("schedule_form.html", preview=request, window=window, runs=runs, chosen=chosen)
+        values = {"window": window, "runs": runs, "chosen": chosen, "warnings": warnings}
+        return visit.render("schedule_form.html", preview=request, **values)
 
     def write(tx: Tx) -> str:
         SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)

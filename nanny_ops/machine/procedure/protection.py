@@ -20,10 +20,8 @@ from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.snapshot import description
-from nanny_ops.protocol.volume import backup_gap
+from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
 
-#: Free bytes that a storage needs for a snapshot, which grows with every change.
-MIN_FREE_BYTES = 1024**3
 #: Reason for a snapshot whose creation was interrupted.
 INTERRUPTED = "The job was interrupted while the snapshot was being created; whether it exists is unknown."
 _HOST = "Proxmox VE makes no snapshots or backups of a host."
