@@ -103,7 +103,8 @@ class RebootRun:
     def _reboot_host(self) -> None:
         if self.job.keep_quorum:
             try:
-                gate.require_node_spare(ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run))
+                cluster = ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run)
+                gate.require_node_spare(cluster, allow_quorum_loss=self.job.allow_quorum_loss)
             except (MachineError, OSError) as error:
                 self.problem = f"{error} Nothing was started."
                 return

@@ -185,6 +185,8 @@ class RebootJob:
     claim: str = ""
     #: Whether a node refuses the reboot if its cluster would lose quorum.
     keep_quorum: bool = False
+    #: Whether quorum may be lost nonetheless, if all votes are present and HA manages no guest.
+    allow_quorum_loss: bool = False
     #: Whether a container may be killed that has not shut down in time.
     force: bool = False
     guest: Literal["lxc", "qemu"] = "lxc"

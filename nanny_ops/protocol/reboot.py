@@ -49,6 +49,8 @@ class RebootRecord:
     target: str = ""
     #: Whether a node refuses the reboot if its cluster would lose quorum, or Ceph cannot spare it.
     keep_quorum: bool = False
+    #: Whether quorum may be lost nonetheless, if all votes are present and HA manages no guest.
+    allow_quorum_loss: bool = False
     #: Time until which it must have started.
     expires_at: str = ""
     #: Whether a container may be killed that does not shut down in time.

@@ -26,6 +26,7 @@ class Reboot(JobOperation[RebootRecord]):
             reason=record.reason,
             timeout_seconds=min(max(MIN_TIMEOUT, record.timeout_seconds), MAX_TIMEOUT),
             keep_quorum=record.keep_quorum,
+            allow_quorum_loss=record.allow_quorum_loss,
             force=record.force,
         )
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
-from nanny_ops.control.services import estimate, rollout_order, schedule_terms
+from nanny_ops.control.services import estimate, own_machine, rollout_order, schedule_terms
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.store import offline_schedule as store
@@ -34,7 +34,10 @@ class Draft(NamedTuple):
 
 
 def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> list[Draft]:
-    """Return an order for each target that needs no coordination: it is in no service and no unfinished rollout."""
+    """Return an order for each target that needs no coordination: it is in no service and no unfinished rollout.
+
+    The control plane's own guest needs it too.
+    """
     with tx.together():  # nothing is written, but scripts and policies are read only once
         return list(_drafts(tx, schedule, now, agent_id))
 
@@ -50,6 +53,7 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
     request, progress = schedule_terms.to_rollout(schedule), rollouts.open_of_schedule(tx, schedule.id)
     rows = rollouts.target_page(tx, progress.operation_id, MAX_TARGETS, 0)[0] if progress else []
     taken = {row.place for row in rows if row.state in {"pending", "running"}}
+    taken |= own_machine.places(tx, schedule.team_id, targets)
     fleet = Availability(tx, schedule.team_id, request.service_tags, now)
     estimates = estimate.load(tx, schedule.team_id, request.policy.mode, now)
     for target in targets:

@@ -1,15 +1,18 @@
 """Parent orders, which place other orders: each step is one transaction, so a restart loses and repeats nothing."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.services import order_kind
 from nanny_ops.control.store import lease as locks
 from nanny_ops.control.store import operation as store
-from nanny_ops.control.store import wakeup
+from nanny_ops.control.store import patch_batch, wakeup
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN
+
+#: An agent that has not fetched its order by then is taken to be away.
+FETCHED_WITHIN = timedelta(minutes=3)
 
 
 def lock(tx: Tx, team_id: str) -> None:
@@ -52,7 +55,9 @@ def wake_parent(tx: Tx, child: Operation, now: datetime) -> None:
 
 
 def wait_reason(tx: Tx, child: Operation, now: datetime) -> str:
-    """Return why an order's parent does not let it begin now; empty if it may."""
+    """Return why an order's parent or batch does not let it begin now; empty if it may."""
+    if child.request.get("last") and patch_batch.has_work_before(tx, child, micros(now - FETCHED_WITHIN)):
+        return "The control plane runs in this guest, so the rest of its batch comes first."
     parent = store.find(tx, parent_id) if (parent_id := _parent_id(child)) else None
     return "" if parent is None else order_kind.find(parent.kind).admit(tx, parent, child, now)
 

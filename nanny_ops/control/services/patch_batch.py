@@ -7,7 +7,16 @@ from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.services import audit, change, order, patch, request_key, selection, selection_warning
+from nanny_ops.control.services import (
+    audit,
+    change,
+    order,
+    own_machine,
+    patch,
+    request_key,
+    selection,
+    selection_warning,
+)
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.order_kind import record_of
@@ -73,6 +82,8 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     batch_id = f"batch-{uuid.uuid4()}"
     selection.read_ahead(tx, team_id, chosen.targets)
     orders, refused = _orders(tx, person, request.order, chosen.targets, batch_id, now, picked or {})
+    if request.order.mode == "apply":
+        orders = _own_guest_last(tx, team_id, orders)
     batch = Batch(
         id=batch_id,
         team_id=team_id,
@@ -214,6 +225,19 @@ def _orders(
             at = draft.created_at + len(placed)
             placed.append((target, replace(draft, batch_id=batch_id, request=named, created_at=at)))
     return placed, refused
+
+
+def _own_guest_last(
+    tx: Tx, team_id: str, orders: list[tuple[Candidate, Operation]]
+) -> list[tuple[Candidate, Operation]]:
+    """Mark the orders for the control plane's guests, which wait for all older ones of the batch."""
+    own = own_machine.places(tx, team_id, [target for target, _ in orders])
+    last = [
+        (target, replace(item, request={**item.request, "last": True}, created_at=item.created_at + len(orders)))
+        for target, item in orders
+        if target.place in own
+    ]
+    return [*(pair for pair in orders if pair[0].place not in own), *last]
 
 
 def preview(planned: Plan) -> PatchBatch:

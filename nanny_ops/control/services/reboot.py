@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from nanny_ops.control.services import order_target, policy
+from nanny_ops.control.services import kernel, order_target, policy
 from nanny_ops.control.services.capability import VM_REBOOT, supports
 from nanny_ops.control.services.order_kind import Draft, OrderKind
 from nanny_ops.control.services.order_target import Target
@@ -50,6 +50,8 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         policy.require_allowed(tx, agent, self.name, target.vmid, now)
         _require_no_other(tx, agent, target)
         spec = {"reason": plain(request.reason), "timeout_seconds": request.timeout_seconds, "force": request.force}
+        if target.vmid is None and (expected := kernel.expected(tx, agent)):
+            spec["kernel"] = expected
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
     def read_result(self, result: RebootResult, *, succeeded: bool) -> dict[str, Any]:
@@ -75,6 +77,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             completed_at=stamp_micros(operation.finished_at) or "",
             error_message=operation.reason,
             keep_quorum=operation.request.get("keep_quorum", False),
+            allow_quorum_loss=operation.request.get("allow_quorum_loss", False),
             force=operation.request.get("force", False),
         )
 

@@ -1,12 +1,13 @@
 """Rings: which targets each one takes, and when it has failed."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from math import ceil
 
 from nanny_ops.control.services.availability import DOWN
+from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store.rollout import RingProgress
 from nanny_ops.errors import ValidationFailed
@@ -14,6 +15,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import Ring
 
 ACCEPTABLE = sorted(outcome.value for outcome in set(Outcome) - DOWN)
+OWN_RING = "control plane"
 
 
 def check(rings: Sequence[Ring]) -> None:
@@ -36,9 +38,17 @@ def check(rings: Sequence[Ring]) -> None:
 
 
 def divide(
-    rings: Sequence[Ring], targets: Sequence[Candidate], *, strict: bool = True
+    rings: Sequence[Ring], targets: Sequence[Candidate], *, strict: bool = True, own: Collection[Place] = ()
 ) -> list[tuple[RingProgress, list[Candidate]]]:
-    """Return the rings that have targets. With ``strict``, raises ValidationFailed if the canary ring has none."""
+    """Return the rings that have targets. With ``strict``, raises ValidationFailed if the canary ring has none.
+
+    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has.
+    """
+    own_targets, others = ([item for item in targets if (item.place in own) is mine] for mine in (True, False))
+    if own_targets and any(_matches(rings[0] if rings else Ring(), target) for target in others):
+        found = divide(rings, others, strict=strict)
+        ring = Ring(name=OWN_RING, concurrency=1, accept=rings[-1].accept if rings else [])
+        return [*found, (_progress(ring, len(own_targets)), own_targets)]
     # Not by node: a migration must not move a guest to another ring.
     left = sorted(
         targets, key=lambda item: (not item.guest, item.guest.vmid if item.guest else 0, item.name, item.place)

@@ -95,3 +95,11 @@ def cancel(tx: Tx, key: str, now: int) -> None:
 
 def _batch(row: Row[Any] | None) -> Batch | None:
     return None if row is None else Batch(**row._mapping)
+
+
+def has_work_before(tx: Tx, order: Operation, unfetched_since: int) -> bool:
+    """Return whether an older order of the same batch is open; one that no agent has fetched counts only for a time."""
+    earlier = (operations.c.batch_id == order.batch_id) & (operations.c.created_at < order.created_at)
+    earlier &= operations.c.status.in_(OPEN) & operations.c.silent_at.is_(None)
+    earlier &= (operations.c.status != "pending") | (operations.c.created_at > unfetched_since)
+    return tx.connection.execute(select(operations.c.id).where(earlier).limit(1)).first() is not None

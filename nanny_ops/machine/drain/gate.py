@@ -98,12 +98,16 @@ _GATES: dict[GateName, Callable[[ClusterAccess], Iterator[str]]] = {
 }
 
 
-def require_node_spare(cluster: ClusterAccess) -> None:
+def require_node_spare(cluster: ClusterAccess, *, allow_quorum_loss: bool = False) -> None:
     """Raise MachineError unless corosync keeps its quorum and Ceph its data without this node."""
     if (votes := read_votes(cluster)) is None:
         return
     if (left := votes.total - votes.own) < votes.needed:
-        raise NoQuorum(f"A reboot would leave {left} of {votes.expected} votes, and quorum needs {votes.needed}.")
+        loss = f"A reboot would leave {left} of {votes.expected} votes, and quorum needs {votes.needed}."
+        if not allow_quorum_loss or votes.total < votes.expected:
+            raise NoQuorum(loss)
+        if ha_status.read(cluster.api).resources:
+            raise NoQuorum(f"{loss} With HA resources, a node without quorum resets itself.")
     if (found := read_gate(cluster, "ceph")).state != "ok":
         raise ProxmoxError(f"A reboot is not safe for Ceph. {found.reason}")
 

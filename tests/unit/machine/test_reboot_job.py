@@ -275,3 +275,23 @@ def test_a_pvesh_that_fails_is_no_permission(tmp_path: Path) -> None:
     node.before = fail
     assert "ipcc_send_rec" in Stage(tmp_path, node).execute().reason
     assert node.running
+
+
+@pytest.mark.parametrize(
+    ("present", "managed", "reason"), [(2, False, ""), (2, True, "resets itself"), (1, False, "would leave 0 of 2")]
+)
+def test_one_of_two_nodes_may_cost_quorum_only_without_ha(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, present: int, managed: bool, reason: str
+) -> None:
+    def get(_api: Pvesh, path: str) -> Any:
+        if "ceph" in path:
+            raise ProxmoxError("No Ceph.", reason="binary not installed: /usr/bin/ceph-mon")
+        if "/ha/" in path:
+            return [{"type": "service", "sid": "ct:101", "node": "pve1", "state": "started"}] * managed
+        return [{"type": "node", "name": f"pve{number}", "online": 1, "local": not number} for number in range(2)]
+
+    monkeypatch.setattr(Pvesh, "get", get)
+    stage = Stage(tmp_path, job=replace(HOST, keep_quorum=True, allow_quorum_loss=True))
+    stage.votes = f"Expected votes:  2\nTotal votes:  {present}\nQuorum:  2\n0x00000001  1 192.0.2.11 (local)"
+    result = stage.execute()
+    assert (result.outcome, reason in result.reason) == ("blocked" if reason else "ok", True)

@@ -20,8 +20,10 @@ from nanny_ops.control.assistant.tool import (
     refs,
 )
 from nanny_ops.control.assistant.tools import activity, availability, backups, capacity, inventory, nodes, updates
+from nanny_ops.control.services import rollout_view
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.store import assistant as store
+from nanny_ops.control.store import maintenance
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 from nanny_ops.protocol.clock import micros
@@ -68,7 +70,7 @@ class PolicyScope(Filter):
 
 
 def fleet_health(view: FleetView, args: Filter) -> ToolResult:
-    """Report what needs attention: nodes, quorum, load, storage, disks, tasks, security updates and backups."""
+    """Report what needs attention: halted work, nodes, quorum, load, storage, disks, tasks, updates and backups."""
     targets = args.machines(view)
     states = {
         "not online": [item for item in targets if item.status in {"offline", "unknown"}],
@@ -80,6 +82,8 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
     }
     rows = [{"check": "state", "finding": f"{listed(found)}: {state}."} for state, found in states.items() if found]
     subjects, unknown, sources = [item.ref for found in states.values() for item in found], [], [NODES, GUESTS]
+    if halted := _halted(view, targets if len(targets) < len(view.targets) else None):
+        rows, sources = [*halted, *rows], [*sources, "/api/orders"]
     for name, check in (CHECKS if all(item.vmid for item in targets) else HOST_CHECKS | CHECKS).items():
         try:
             result = check(view, get_type_hints(check)["args"](**args.model_dump()))
@@ -127,6 +131,21 @@ def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     summary = f"Checked {count(len(guests), 'guest')} against {len(POLICIES)} rules: {count(len(advice), 'proposal')}."
     subjects = list(dict.fromkeys(guest.ref for group in found.values() for guest in group))
     return ToolResult(summary=summary, recommendations=advice, subjects=subjects, sources=[GUESTS, UPKEEP])
+
+
+def _halted(view: FleetView, targets: list[Target] | None) -> list[dict[str, str]]:
+    """Return the maintenances and rollouts that wait for a person; for a selection, the maintenances of its nodes."""
+    nodes, rows = {item.node for item in targets or ()}, []
+    for order in (order for team in view.person.teams for order in maintenance.open_of_team(view.tx, team)):
+        progress = maintenance.progress_of(order)
+        names = [node.name for node in progress.nodes]
+        if progress.state in ("halted", "paused") and (targets is None or nodes.intersection(names)):
+            finding = f"The maintenance of {join_first(names, 3)} is {progress.state}. {order.reason}"
+            rows.append({"check": "maintenance", "finding": f"{finding} See 'nanny-ops node patch show {order.id}'."})
+    for item in rollout_view.page(view.tx, view.person, MAX_NAMED, 0, state="halted")[0] if targets is None else ():
+        finding = f"The rollout {item.name or item.id} is halted. {item.reason}"
+        rows.append({"check": "rollout", "finding": f"{finding} See 'nanny-ops rollout show {item.id}'."})
+    return rows
 
 
 def _is_loaded(target: Target) -> bool:

@@ -1,5 +1,9 @@
+from dataclasses import replace
 from datetime import timedelta
 
+from nanny_ops.control.store import operation
+from nanny_ops.control.store.operation import NEVER, Operation
+from nanny_ops.control.store.team import DEFAULT as TEAM
 from tests.unit.control.assistant.site import Site
 
 
@@ -17,3 +21,14 @@ def test_a_silent_fleet_is_not_healthy(known: Site) -> None:
     found = known.call("fleet_health")
     assert "3 unknown" in found.summary
     assert "agents" in [row["check"] for row in found.rows]
+
+
+def test_a_halted_maintenance_needs_attention(known: Site) -> None:
+    progress = {"state": "halted", "nodes": [{"name": "pve1", "agent_id": "pve1"}]}
+    halted = Operation("maintenance-1", TEAM, "", "maintenance", "running", "fleet", {}, "user-1", 1, 1, NEVER)
+    halted = replace(halted, result=progress, reason="Guest 104 did not start.")
+    known.database.write_now(lambda tx: operation.add(tx, halted))
+    for selection in ([], ["pve1"], ["web1"]):
+        finding = known.call("fleet_health", targets=selection).rows[0]["finding"]
+        assert finding.startswith("The maintenance of pve1 is halted. Guest 104 did not start.")
+    assert "maintenance" not in [row["check"] for row in known.call("fleet_health", targets=["pve2"]).rows]
