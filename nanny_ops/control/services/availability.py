@@ -42,6 +42,8 @@ DOWN = frozenset(
 HA_OFF = frozenset({"stopped", "disabled", "ignored"})
 #: The vote of a node with an agent counts only if it was reported within three reporting intervals.
 REPORTED_WITHIN = timedelta(seconds=90)
+#: The prefix of HA groups and rules. They say where guests run, not that one replaces another, so their members only
+#: take turns: one that is down, or on the same node, blocks nothing.
 HA = "ha:"
 #: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.
 FEW_SERVICES = 10
@@ -145,7 +147,7 @@ class Availability:
         """Name two of these that are members of one service, as "a and b of service-web"; empty if none are."""
         first: dict[str, Candidate] = {}
         for member in machines:
-            for service in self.services(member):
+            for service in (name for name in self.services(member) if not name.startswith(HA)):
                 if (other := first.setdefault(service, member)) is not member:
                     return f"{other.name} and {member.name} of {service}"
         return ""
@@ -158,6 +160,8 @@ class Availability:
                     continue
                 if self._is_busy(other):
                     return Obstacle("busy", f"Another member of {service} is being patched or rebooted.")
+                if service.startswith(HA):
+                    continue
                 if state := self.down_reason(other) or ("broken" if other.place in self._broken else ""):
                     return Obstacle("fault", f"{other.name}, another member of {service}, is {state}.")
         return None

@@ -28,11 +28,19 @@ def test_members_take_turns_across_rollouts_and_clusters(sim: SimulatedFleet) ->
     assert overlap(sim, "db", "mail")
 
 
-def test_an_ha_group_is_a_service(sim: SimulatedFleet) -> None:
+def test_members_of_an_ha_group_take_turns(sim: SimulatedFleet) -> None:
     sim.report("lab", body={"ha": [{"id": f"service:ct:{vmid}", "groups": ["core"]} for vmid in (103, 104)]})
     sim.start()
     sim.run()
     assert not overlap(sim, "db", "mail")
+
+
+def test_a_stopped_member_of_an_ha_group_blocks_no_other(sim: SimulatedFleet) -> None:
+    sim.report("lab", body={"ha": [{"id": f"service:ct:{vmid}", "groups": ["core"]} for vmid in (103, 104)]})
+    sim.report("mail", status="stopped")
+    sim.start(select={"names": ["db"]})
+    sim.run()
+    assert sim.begun() == ["db"]
 
 
 @pytest.mark.parametrize("state", [{"status": "stopped"}, {"unknown_since": 1}, {}])
