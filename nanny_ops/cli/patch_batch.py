@@ -47,7 +47,7 @@ def list_batches(as_json: AsJson = False, limit: Limit = 50) -> None:
     with connect() as client:
         found = [asdict(batch) for batch in client.batches(limit)]
     for row in () if as_json else found:
-        row["mode"], row["came_to"] = row["order"]["mode"], format_counts(row["summary"])
+        row["mode"], row["came_to"] = row["order"]["mode"], came_to(row["summary"], row["unprotected"])
     show(found, COLUMNS, as_json=as_json)
 
 
@@ -74,7 +74,7 @@ def cancel(batch: Key, as_json: AsJson = False) -> None:
     if as_json:
         show_one(asdict(found), as_json=True)
     else:
-        typer.echo(f"{found.id} is {found.state}: {format_counts(found.summary)}.")
+        typer.echo(f"{found.id} is {found.state}: {came_to(found.summary, found.unprotected)}.")
 
 
 def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
@@ -89,7 +89,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
             "state": None if batch.dry else batch.state,
             "orders": batch.placed,
             "left out": batch.left_out,
-            "came to": format_counts(batch.summary),
+            "came to": came_to(batch.summary, batch.unprotected),
             "waiting": batch.waiting,
             "ordered": f"{moment(batch.created_at)} UTC",
         },
@@ -97,10 +97,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
     )
     if batch.targets:
         print()
-        rows = [
-            {**asdict(target), "where": display_name(target), "state": target.outcome or target.status}
-            for target in batch.targets
-        ]
+        rows = [{**asdict(target), "where": display_name(target), "state": _state(target)} for target in batch.targets]
         show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
     if batch.skipped:
         print()
@@ -133,6 +130,15 @@ def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
 def display_name(target: BatchTarget | Skipped) -> str:
     """Return a target's display name: ``101 web1``, or a host's name."""
     return f"{target.target.partition(':')[2]} {target.name or ''}".strip() or target.node or target.target
+
+
+def came_to(summary: dict[str, int], unprotected: int) -> str:
+    """Format the counts, and how many of those targets were patched without their protection."""
+    return format_counts(summary) + (f"; {unprotected} patched without a snapshot or backup" if unprotected else "")
+
+
+def _state(target: BatchTarget) -> str:
+    return (target.outcome or target.status) + ", unprotected" * bool(target.unprotected)
 
 
 def format_counts(summary: dict[str, int]) -> str:

@@ -40,7 +40,7 @@ SKIP_CODES = {
 
 @dataclass(frozen=True)
 class Waiter:
-    """Waits and raises typer.Exit; ``quiet`` prints only a line on stderr for each target that has not succeeded."""
+    """Waits and raises typer.Exit; ``quiet`` prints only a line on stderr for each failed or unprotected target."""
 
     client: Client
     quiet: bool
@@ -53,7 +53,9 @@ class Waiter:
             ended = self.client.patch(order_id)
         if not self.quiet:
             show_order(ended, as_json=self.as_json)
-        raise typer.Exit(self._report(code_of(ended), f"{name}: {ended.outcome}: {ended.reason} ({ended.id})"))
+        raise typer.Exit(
+            self._report(code_of(ended), f"{name}: {ended.outcome}: {ended.reason} ({ended.id})", ended.unprotected)
+        )
 
     def for_batch(self, batch: PatchBatch) -> None:
         """Wait for all orders of a batch."""
@@ -66,7 +68,9 @@ class Waiter:
             for item in batch.targets:
                 outcome, key = item.outcome or "unknown", item.operation_id
                 code = code_of(self.client.patch(key)) if outcome == "expired" else CODES.get(outcome, FAILED)
-                codes.append(self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})"))
+                codes.append(
+                    self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})", item.unprotected)
+                )
         for left in batch.skipped:
             line = f"{display_name(left)}: {left.why}: {left.reason}"
             codes.append(self._report(SKIP_CODES.get(left.why, DONE), line))
@@ -76,8 +80,8 @@ class Waiter:
             show_batch(batch, as_json=self.as_json)
         raise typer.Exit(max(codes, default=UNKNOWN))
 
-    def _report(self, code: int, line: str) -> int:
-        if code and self.quiet:
+    def _report(self, code: int, line: str, unprotected: str = "") -> int:
+        if (code or unprotected) and self.quiet:
             typer.echo(printable(line.replace("\n", " ")), err=True)
         return code
 

@@ -70,7 +70,10 @@ def start(
     request = to_terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
     explain(request["select"], request["policy"])
     with connect() as client:
-        _report(client, client.start_rollout(request, key=str(uuid.uuid4())), watch=watch, as_json=as_json)
+        started = client.start_rollout(request, key=str(uuid.uuid4()))
+        if not as_json:
+            rollout_view.print_warnings(client.rollout_plan(started.id))
+        _report(client, started, watch=watch, as_json=as_json)
 
 
 @app.command("list")

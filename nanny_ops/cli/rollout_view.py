@@ -11,7 +11,7 @@ import typer
 from nanny_ops.cli import exit_code
 from nanny_ops.cli.patch_batch import SKIPPED, format_counts
 from nanny_ops.cli.table import Column, Extra, age, moment, printable, shortened, show, show_one
-from nanny_ops.cli.value_format import format_duration
+from nanny_ops.cli.value_format import format_duration, join_first
 from nanny_ops.client import Client
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
@@ -83,6 +83,12 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     show_one(summary, as_json=False)
 
 
+def print_warnings(plan: RolloutPlan) -> None:
+    """Print on stderr what is not expected to work in a rollout that has been started."""
+    for text, names in plan.warnings(brief=True).items():
+        typer.echo(printable(f"Warning: {join_first(names, MAX_NAMED)}: {text}"), err=True)
+
+
 def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     """Print a rollout with its rings and the targets that need attention."""
     if as_json:
@@ -94,6 +100,7 @@ def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
         "name": rollout.name,
         "state": rollout.state.replace("_", " "),
         "reason": rollout.reason,
+        "unprotected": f"{rollout.unprotected} patched without a snapshot or backup" if rollout.unprotected else "",
         "policy": rollout.request.describe_policy(),
         "approvals": f"{len(rollout.approvals)} of {needed}" if needed else "",
         "approved by": [approval.email for approval in rollout.approvals],
@@ -120,6 +127,8 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
             "where": _target_label(target),
             "ring": rollout.rings[target.ring].name,
             "order": [*target.orders.values()][-1:],
+            "state": target.state + ", unprotected" * bool(target.unprotected),
+            "reason": target.reason or target.unprotected,
         }
         for target in targets
     ]

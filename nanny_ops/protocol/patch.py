@@ -201,6 +201,8 @@ class PatchOperation(PatchOptions):
     package_count: int | None
     package_list: list[PackageChange] | None
     history: list[ReplacedResult]
+    #: Why it changed its target without the snapshot or backup that it asked for; otherwise empty.
+    unprotected: str = ""
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None
     #: Further details of the run; null in lists and if there are none.

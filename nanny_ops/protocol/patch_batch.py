@@ -67,6 +67,8 @@ class BatchTarget:
     outcome: str | None = None
     reason: str = ""
     package_count: int | None = None
+    #: Why it was patched without the snapshot or backup that was asked for.
+    unprotected: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,10 +98,12 @@ class PatchBatch:
     placed: int
     left_out: int
     summary: dict[str, int]
+    #: Targets that were patched without the snapshot or backup that was asked for.
+    unprotected: int = 0
     waiting: list[str] = field(default_factory=list)
     targets: list[BatchTarget] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
-    #: Values of the selection and of the exclusion that no host or guest has.
+    #: Values of the selection and of the exclusion that no host or guest has, and what was not expected to work.
     warnings: list[str] = field(default_factory=list)
     created_by: str = ""
     created_at: str = ""

@@ -158,13 +158,17 @@ class RolloutPlan:
                 targets.setdefault(package, []).append(target.name)
         return dict(sorted(targets.items(), key=lambda item: (not item[0].security, item[0].name)))
 
-    def warnings(self) -> dict[str, list[str]]:
-        """Return each gap in protection or knowledge, and each other warning, with the names of its targets."""
+    def warnings(self, *, brief: bool = False) -> dict[str, list[str]]:
+        """Return each gap in protection or knowledge, and each other warning, with the names of its targets.
+
+        ``brief`` leaves out what only follows from the request: no protection, and no dry run.
+        """
         targets: dict[str, list[str]] = {}
         for target in (target for ring in self.rings for target in ring.targets):
-            unknown = target.packages is None and self.request.policy.mode == "apply"
+            unknown = target.packages is None and self.request.policy.mode == "apply" and not brief
+            gap = "" if brief and self.request.policy.protect == "none" else target.protection_gap
             unseen = "No dry run is known, so all pending updates are installed." if unknown else ""
-            for text in filter(None, (target.protection_gap, target.warning, unseen)):
+            for text in filter(None, (gap, target.warning, unseen)):
                 targets.setdefault(text, []).append(target.name)
         return targets
 
@@ -198,6 +202,8 @@ class RolloutTarget:
     outcome: str | None
     reason: str
     orders: dict[str, str]
+    #: Why it was patched without the snapshot or backup that was asked for.
+    unprotected: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -238,6 +244,8 @@ class Rollout:
     created_at: str
     started_at: str | None
     finished_at: str | None
+    #: Targets that were patched without the snapshot or backup that was asked for.
+    unprotected: int = 0
 
 
 def _describe(value: object) -> str:

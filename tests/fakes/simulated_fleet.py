@@ -23,7 +23,7 @@ from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
-from nanny_ops.protocol.patch_report import PatchReport, ProbeResult
+from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection
 from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
 from tests.unit.control.services.batch_site import PERSON, TEAM, guest
@@ -47,6 +47,8 @@ class Machine:
     reboot_outcome: str = "ok"
     reboot_required: bool | None = False
     healthy: bool = True
+    #: What a patch gets that asks for a protection.
+    protection: Protection = field(default_factory=lambda: Protection(kind="snapshot"))
     packages: dict[str, str] = field(default_factory=lambda: {"openssl": "3.0.2"})
 
 
@@ -235,6 +237,7 @@ def _patch_result(job: Job) -> ResultMetadata:
     machine, spec = job.machine, job.order.request
     outcome = machine.outcome if job.kind == "apply" else "ok"
     probes = [ProbeResult(name="tcp 80", stage="before", healthy=machine.healthy)] if spec.get("probes") else []
+    protection = machine.protection if spec.get("protect", "none") != "none" and job.kind == "apply" else None
     return ResultMetadata(
         operation_id=job.order.id,
         success=outcome in GOOD,
@@ -245,5 +248,5 @@ def _patch_result(job: Job) -> ResultMetadata:
             PackageChange(name=name, old_version="1.0", version=version, security=name == "openssl")
             for name, version in machine.packages.items()
         ],
-        report=PatchReport(reboot_required=machine.reboot_required, probes=probes),
+        report=PatchReport(reboot_required=machine.reboot_required, probes=probes, protection=protection),
     )

@@ -29,7 +29,8 @@ def of_event(tx: Tx, event: Event) -> Notification:
     """Return the message about a fleet event."""
     record = event.payload["record"]
     detail = record["detail"]
-    subject = " ".join(filter(None, [record["kind"], detail.get("outcome") and f"({detail['outcome']})"]))
+    outcome = ", ".join(filter(None, [detail.get("outcome"), detail.get("unprotected") and "without protection"]))
+    subject = " ".join(filter(None, [record["kind"], outcome and f"({outcome})"]))
     facts = {"cluster": record["cluster_name"], "object": record["object"], **detail, "time": record["at"]}
     lines = [f"{name}: {_value(value)}" for name, value in facts.items() if value and name not in OMITTED]
     guest = store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
@@ -104,6 +105,8 @@ def _value(value: object) -> str:
 def _result(order: Mapping[str, Any]) -> str:
     if order["status"] in OPEN:
         return "still running" if order["status"] == Status.RUNNING else "not started"
+    if order["unprotected"] and order["outcome"] in GOOD:
+        return "patched without protection"
     return (
         "succeeded" if order["outcome"] in GOOD else "cancelled" if order["outcome"] == Outcome.CANCELLED else "failed"
     )

@@ -5,7 +5,7 @@ named as unknown.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal
@@ -15,6 +15,7 @@ from nanny_ops.control.services import forecast_protection as protection
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.capability import supports
 from nanny_ops.control.services.forecast_protection import GuestSetting, Shield, token_gap
+from nanny_ops.control.services.name_list import join_names
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.selection import Candidate, read_ahead
 from nanny_ops.control.store import policy as policies
@@ -27,8 +28,8 @@ from nanny_ops.protocol.feature import BACKUP_FALLBACK
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 
-#: Targets that a warning names, and warnings in a list.
-MAX_NAMED, MAX_WARNINGS = 5, 20
+#: Warnings in a list.
+MAX_WARNINGS = 20
 #: What follows if a node does not allow a kind of order.
 WITHOUT = {
     "reboot": "it is patched, but not rebooted, which can halt the work",
@@ -203,12 +204,6 @@ class Forecast:
             for (node, name), row in storage.of_scope(self._tx, scope).items():
                 self._storages[scope].setdefault(node, {})[name] = row
         return self._storages[scope]
-
-
-def join_names(names: Iterable[str]) -> str:
-    """Return the first names, and the number of the others."""
-    listed = list(names)
-    return ", ".join(listed[:MAX_NAMED]) + (f" and {len(listed) - MAX_NAMED} more" if listed[MAX_NAMED:] else "")
 
 
 def _forbidden(agent: Agent, rules: PolicyReport | None, kind: str) -> str:

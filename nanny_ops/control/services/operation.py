@@ -119,7 +119,7 @@ def emit_end(tx: Tx, operation: Operation, now: datetime) -> None:
     scope, name = agent.cluster_pk or agent.id, agent.hostname.partition(".")[0]
     cluster = tx.found(("cluster", scope), lambda: inventory.cluster_names(tx, {scope}).get(scope, ""))
     where = changes.Place(operation.team_id, scope, agent.cluster_pk, cluster)
-    detail = {
+    detail: dict[str, Any] = {
         "agent_id": agent.id,
         "operation_id": operation.id,
         "target": operation.target,
@@ -129,6 +129,8 @@ def emit_end(tx: Tx, operation: Operation, now: datetime) -> None:
         "reason": operation.reason,
         "batch_id": operation.batch_id or "",
     }
+    if (operation.result or {}).get("unprotected"):
+        detail["unprotected"] = 1
     is_host = operation.target == "host"
     about = f"node/{name}" if is_host else operation.target.replace(":", "/")
     event = changes.Change(f"{operation.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)

@@ -30,6 +30,8 @@ class NamedOrder:
     node: str
     guest_id: str
     author: str
+    #: Its outcome or else its status; for a rollout or maintenance that waits for a person, its state.
+    state: str
 
 
 def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> store.Filter:
@@ -48,6 +50,7 @@ def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
     """Look up the names for a page of orders."""
     known = agents.get_many(tx, {order.agent_id for order in found})
     authors = {key: author_of(tx, key) for key in {order.created_by for order in found}}
+    stopped = store.stopped_states(tx, [order.id for order in found if not (order.agent_id or order.finished_at)])
     named = []
     for order in found:
         agent, spec = known.get(order.agent_id), order.request
@@ -59,7 +62,8 @@ def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
         nodes = ", ".join(row["name"] for row in (order.result or {})["nodes"]) if order.kind == "maintenance" else ""
         name = spec.get("name") or spec.get("playbook") or nodes or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
-        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, authors[order.created_by]))
+        state = order.outcome or stopped.get(order.id, order.status)
+        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, authors[order.created_by], state))
     return named
 
 

@@ -13,7 +13,10 @@ from nanny_ops.control.services.upkeep import Assessment
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import order_history as orders
+from nanny_ops.control.store import policy as policies
+from nanny_ops.control.store import unprotected
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.order_history import STOPPED
 from nanny_ops.control.store.storage import StorageFilter
 from nanny_ops.control.store.task import TaskFilter
 from nanny_ops.protocol.agent import Agent
@@ -25,8 +28,8 @@ from nanny_ops.protocol.schedule import Schedule
 FAILURES_FOR = timedelta(days=3)
 #: Examples of each kind.
 MAX_SHOWN = 5
-#: States in which a rollout waits for a person, and the schedules that are read.
-STOPPED, MAX_SCHEDULES = ("halted", "awaiting_approval", "paused"), 200
+#: Schedules that are read.
+MAX_SCHEDULES = 200
 
 
 @dataclass(frozen=True)
@@ -46,6 +49,9 @@ class Overview:
     failure_count: int
     recent: list[NamedOrder]
     last_day: dict[str, int]
+    #: Recent patches without the protection that was asked for, and the warnings of policies by the id of their agent.
+    unprotected: list[NamedOrder]
+    policy_warnings: dict[str, str]
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -57,6 +63,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     last_day = order_history.visible(person, since=micros(now - timedelta(days=1)))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
+    schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
+    bare = unprotected.recent(tx, person.teams, micros(now - FAILURES_FOR), MAX_SHOWN + 1)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -69,9 +77,11 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         hosts=upkeep.assess(tx, active, (), (), now),
         rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
-        schedules=schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)[0],
+        schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         failures=order_history.with_names(tx, failures),
         failure_count=count,
         recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
         last_day=orders.count_by_status(tx, last_day),
+        unprotected=order_history.with_names(tx, bare),
+        policy_warnings=policies.warnings(tx, person.teams),
     )

@@ -202,6 +202,7 @@ def to_response(operation: Operation, packages: list[PackageChange] | None = Non
         package_count=result.get("package_count"),
         package_list=packages,
         outputs_dropped_at=stamp_micros(operation.outputs_dropped_at),
+        unprotected=result.get("unprotected", ""),
         history=[ReplacedResult(**past) for past in result.get("history", [])],
     )
 

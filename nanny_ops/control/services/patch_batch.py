@@ -16,9 +16,11 @@ from nanny_ops.control.services import (
     request_key,
     selection,
     selection_warning,
+    unprotected,
 )
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services import patch_option as options
+from nanny_ops.control.services.forecast import Forecast, Work
 from nanny_ops.control.services.order_kind import record_of
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.request_key import RequestKey
@@ -28,6 +30,7 @@ from nanny_ops.control.store import patch_batch as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.patch_batch import Batch
+from nanny_ops.control.store.unprotected import of_parents
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.operation import OPEN, Status
@@ -89,7 +92,8 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         team_id=team_id,
         request={
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
-            "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets),
+            "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
+            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings(),
         },
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
         placed=len(orders),
@@ -164,6 +168,7 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
     return replace(
         to_response(batch, counted),
         waiting=waiting,
+        unprotected=sum(map(bool, map(unprotected.cause_of, orders))),
         targets=[_target(item) for item in orders],
         skipped=[Skipped(**item) for item in batch.skipped],
     )
@@ -173,7 +178,8 @@ def page(tx: Tx, person: Person, limit: int, offset: int, id_prefix: str = "") -
     """Return a page of batches, newest first, without their targets, and how many there are."""
     found, total = store.page(tx, person.teams, limit, offset, id_prefix)
     counts = store.summaries(tx, [batch.id for batch in found])
-    return [to_response(batch, counts[batch.id]) for batch in found], total
+    bare = of_parents(tx, [batch.id for batch in found])
+    return [replace(to_response(batch, counts[batch.id]), unprotected=len(bare[batch.id])) for batch in found], total
 
 
 def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) -> PatchBatch:
@@ -265,6 +271,7 @@ def _target(operation: Operation) -> BatchTarget:
         outcome=operation.outcome,
         reason=operation.reason,
         package_count=(operation.result or {}).get("package_count"),
+        unprotected=unprotected.cause_of(operation),
     )
 
 

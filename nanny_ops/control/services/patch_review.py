@@ -3,10 +3,12 @@
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.services import patch_batch as batches
-from nanny_ops.control.services import preview, upkeep
+from nanny_ops.control.services import preview, selection, upkeep
+from nanny_ops.control.services.forecast import Forecast, Work
 from nanny_ops.control.services.patch_batch import MAX_TARGETS, Picked
 from nanny_ops.control.store import patch_batch as batch_store
 from nanny_ops.control.store import patch_review as store
@@ -20,6 +22,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
+from nanny_ops.protocol.patch_order import Protect
 
 DRY_RUN = PatchTerms(mode="dry-run")
 
@@ -81,6 +84,19 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
     picked = {upkeep.place(tx, order): order.id for order in orders if order.id not in idle}
     defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
     return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
+
+
+def propose_protection(tx: Tx, batch: Batch, orders: Sequence[Operation], now: datetime) -> tuple[Protect, list[str]]:
+    """Return the protection that the review of an ended dry run proposes, and what would not work with it."""
+    shown = batches.to_response(batch, [])
+    due = [order for order in orders if order.status == Status.COMPLETED and (order.result or {}).get("package_count")]
+    usual: Protect = "prefer-snapshot" if any(order.vmid for order in orders) else "none"
+    terms = replace(shown.order, mode="apply", protect=usual if shown.order.protect == "none" else shown.order.protect)
+    if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
+        return terms.protect, []
+    places, select = {upkeep.place(tx, order) for order in due}, replace(shown.select, updates="")
+    chosen = selection.choose(tx, batch.team_id, select, Select(), start_stopped=terms.start_stopped, places=places)
+    return terms.protect, Forecast(tx, batch.team_id, Work(terms, [now]), chosen.targets, now).warnings(refusals=True)
 
 
 def count_skipped(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:

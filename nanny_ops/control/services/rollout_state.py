@@ -7,7 +7,7 @@ from typing import Any, Self
 
 import msgspec
 
-from nanny_ops.control.services import change, rollout_plan
+from nanny_ops.control.services import change, rollout_plan, unprotected
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.store import rollout as store
 from nanny_ops.control.store.availability import LockedGuest, locked_guests
@@ -64,6 +64,10 @@ class Run:
             self._locked[scope] = locked_guests(self.tx, scope)
         return self._locked[scope]
 
+    def unprotected(self) -> list[Operation]:
+        """Return its patches that ran without the protection that it asks for."""
+        return [] if self.request.policy.protect == "none" else unprotected.of_parent(self.tx, self.order.id)
+
     def save(self) -> None:
         """Write the progress."""
         store.save(self.tx, self.progress)
@@ -90,9 +94,11 @@ class Run:
         """End the rollout; targets that are still pending are skipped."""
         store.skip_pending(self.tx, self.order.id, len(self.progress.rings), reason)
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
+        bare = self.unprotected()
+        reason += unprotected.sentence(bare)
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = operations.move(self.tx, self.order, status, self.now, **values)
-        self.emit("ended", outcome=outcome.value)
+        self.emit("ended", outcome=outcome.value, **({"unprotected": len(bare)} if bare else {}))
 
     def request_approval(self, reason: str) -> None:
         """Drop all approvals and request new ones."""

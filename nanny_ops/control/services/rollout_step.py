@@ -7,7 +7,14 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import rollout_lock, rollout_plan, rollout_ring, rollout_target, rollout_window
+from nanny_ops.control.services import (
+    rollout_lock,
+    rollout_plan,
+    rollout_ring,
+    rollout_target,
+    rollout_window,
+    unprotected,
+)
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.services.occurrence import Span
 from nanny_ops.control.services.rollout_state import Run, summary
@@ -70,7 +77,7 @@ def _advance_ring(run: Run) -> datetime | None:
     if reason := rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1]):
         failed_targets = store.in_state(run.tx, progress, "failed") or store.in_state(run.tx, progress, "missed")
         example = "".join(f" {target.name}: {target.reason[:300] or target.outcome}" for target in failed_targets[-1:])
-        run.enter("halted", reason + example, "halted")
+        run.enter("halted", reason + example + unprotected.sentence(run.unprotected()), "halted")
         return None
     if not (counts["pending"] or counts["running"]):
         return _finish_ring(run)

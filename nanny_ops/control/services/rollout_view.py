@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.services import order as orders
-from nanny_ops.control.services import rollout_plan
+from nanny_ops.control.services import rollout_plan, unprotected
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.rollout_state import Run, request_of
 from nanny_ops.control.store import operation as operations
@@ -66,11 +66,15 @@ def targets(
     tx: Tx, person: Person, rollout_id: str, limit: int, offset: int, state: str = "", ring: int | None = None
 ) -> tuple[list[RolloutTarget], int]:
     """Return a page of a rollout's targets in order, and the total. Raises NotFound."""
-    found, total = store.target_page(tx, orders.get(tx, person, rollout_id, "rollout").id, limit, offset, state, ring)
+    order = orders.get(tx, person, rollout_id, "rollout")
+    found, total = store.target_page(tx, order.id, limit, offset, state, ring)
+    causes = {child.id: unprotected.cause_of(child) for child in _unprotected(tx, order)}
     same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
     return [
         RolloutTarget(
-            target="host" if row.target.startswith("host") else row.target, **{key: getattr(row, key) for key in same}
+            target="host" if row.target.startswith("host") else row.target,
+            **{key: getattr(row, key) for key in same},
+            unprotected=causes.get(row.orders.get("patch", ""), ""),
         )
         for row in found
     ], total
@@ -117,7 +121,12 @@ def to_response(tx: Tx, order: Operation, progress: Progress) -> Rollout:
         created_at=stamp(from_micros(order.created_at)),
         started_at=stamp_micros(order.started_at),
         finished_at=stamp_micros(order.finished_at),
+        unprotected=len(_unprotected(tx, order)),
     )
+
+
+def _unprotected(tx: Tx, order: Operation) -> list[Operation]:
+    return [] if order.request["policy"]["protect"] == "none" else unprotected.of_parent(tx, order.id)
 
 
 def _ring_state(progress: Progress, number: int) -> RingState:

@@ -5,7 +5,15 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from nanny_ops.control.services import maintenance, offline_order, rollout, rollout_lock, rollout_plan, schedule_terms
+from nanny_ops.control.services import (
+    maintenance,
+    offline_order,
+    rollout,
+    rollout_lock,
+    rollout_plan,
+    schedule_terms,
+    unprotected,
+)
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.rollout_state import Run as RolloutRun
 from nanny_ops.control.store import offline_schedule as offline_store
@@ -125,7 +133,9 @@ def result(tx: Tx, run: Run) -> str:
     order = operations.find(tx, run.order_id) if run.order_id else None
     counts = offline_store.count_orders(tx, run)
     words = [] if order is None else [order.outcome or _state(tx, order)]
-    return ", ".join([*words, *(f"{number} {outcome}" for outcome, number in counts.items())])
+    words += [f"{number} {outcome}" for outcome, number in counts.items()]
+    bare = len(unprotected.of_parent(tx, order.id)) if order else 0
+    return ", ".join(words + [f"{bare} unprotected"] * bool(bare))
 
 
 def order_ids(run: Run) -> dict[str, str]:

@@ -6,6 +6,7 @@ from typing import Any
 
 from sqlalchemy import delete, exists, func, insert, select, union_all, update
 
+from nanny_ops.control.store import unprotected
 from nanny_ops.control.store.database import Tx, oldest
 from nanny_ops.control.store.notification_tables import notification_deliveries as deliveries
 from nanny_ops.control.store.notification_tables import notification_failures as failures
@@ -150,6 +151,7 @@ def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, unt
     )
     columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]
     query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname, _GUEST)
+    query = query.add_columns(unprotected.CAUSE.label("unprotected"))
     query = query.join_from(operations, agents, agents.c.id == operations.c.agent_id).where(
         operations.c.team_id == team_id,
         operations.c.id.in_(children),

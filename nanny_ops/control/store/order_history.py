@@ -1,5 +1,6 @@
 """Orders over time: those of a target, unresolved failures, and counts."""
 
+from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Literal
@@ -8,12 +9,21 @@ from sqlalchemy import ColumnElement, func, select
 
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.store.rollout_tables import rollouts
 from nanny_ops.control.store.tables import operations
 from nanny_ops.control.store.transaction import total_of
 from nanny_ops.protocol.operation import OPEN, Status
 
 State = Literal["", "open", "failed", "completed"]
 STATUSES = {"open": OPEN, "failed": {Status.FAILED, Status.EXPIRED}, "completed": {Status.COMPLETED}}
+#: States in which a rollout or maintenance waits for a person; the status of its order does not show them.
+STOPPED = ("halted", "awaiting_approval", "paused")
+_STATE = func.coalesce(rollouts.c.state, operations.c.result["state"].as_string())
+_STOPPED = (
+    select(operations.c.id, operations.c.status, _STATE.label("state"))
+    .outerjoin(rollouts, rollouts.c.operation_id == operations.c.id)
+    .where(operations.c.status.in_(OPEN), operations.c.kind.in_(("rollout", "maintenance")), _STATE.in_(STOPPED))
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,6 +81,14 @@ def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[l
 
 
 def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:
-    """Return how many orders have each status."""
+    """Return how many orders have each status; those that wait for a person count by their state instead."""
     query = select(operations.c.status, func.count()).where(wanted.where()).group_by(operations.c.status)
-    return {row[0]: row[1] for row in tx.connection.execute(query)}
+    counts = Counter({row[0]: row[1] for row in tx.connection.execute(query)})
+    for row in tx.connection.execute(_STOPPED.where(wanted.where())):
+        counts.update({row.status: -1, row.state: 1})
+    return dict(+counts)
+
+
+def stopped_states(tx: Tx, ids: Collection[str]) -> dict[str, str]:
+    """Return the states of those of these orders that wait for a person."""
+    return {row.id: row.state for row in tx.connection.execute(_STOPPED.where(operations.c.id.in_(ids)))} if ids else {}

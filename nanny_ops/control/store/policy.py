@@ -53,6 +53,13 @@ def read_ahead(tx: Tx, agent_ids: Collection[str]) -> None:
     tx.read_ahead({("policy", key): None for key in agent_ids} | {("policy", row.agent_id): row for row in rows})
 
 
+def warnings(tx: Tx, teams: Collection[str]) -> dict[str, str]:
+    """Return the warnings of the teams' policies, by agent."""
+    warning = agent_policies.c.body["warning"].as_string()
+    query = select(agent_policies.c.agent_id, warning).where(agent_policies.c.team_id.in_(teams), warning != "")
+    return {row[0]: row[1] for row in tx.connection.execute(query)}
+
+
 def get_last_time(tx: Tx, agent_id: str) -> int | None:
     """Return the time of an agent's last policy in microseconds; None if it has reported none."""
     found: int | None = tx.connection.execute(

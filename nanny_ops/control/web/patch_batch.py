@@ -8,7 +8,7 @@ from fastapi import Form, Response
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api import patch_batch as api
 from nanny_ops.control.api.page import Paging
-from nanny_ops.control.services import guest_search, order, order_history, patch_option, patch_review
+from nanny_ops.control.services import guest_search, order, order_history, patch_option, patch_review, unprotected
 from nanny_ops.control.services import patch_batch as service
 from nanny_ops.control.store import patch_batch as store
 from nanny_ops.control.store.database import Tx
@@ -59,8 +59,12 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
         orders = sorted(store.orders(tx, batch.id), key=lambda row: RANK.get(row.status, 2))
         shown = service.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
         running = [row for row in orders if row.status == "running"]
+        protect, forecast = patch_review.propose_protection(tx, batch, orders, visit.now)
         return {
             "batch": shown,
+            "protect": protect,
+            "forecast": forecast,
+            "unprotected": sum(map(bool, map(unprotected.cause_of, orders))),
             "skipped": batch.skipped,
             "may_patch": batch.team_id in visit.person.teams_as("operator"),
             "author": order_history.author_of(tx, batch.created_by),

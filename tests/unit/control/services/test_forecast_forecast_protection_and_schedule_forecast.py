@@ -172,5 +172,7 @@ def test_the_agent_is_asked_again_only_about_what_its_owner_may_have_mended(node
         assert set(noted.forbidden) == asked
 
 
-def test_many_names_are_counted() -> None:
-    assert forecast.join_names("abcdefg") == "a, b, c, d, e and 2 more"
+def test_a_list_of_warnings_is_bounded(node: ScheduledFleet) -> None:
+    node.add_cluster("big", [f"big{number}" for number in range(25)], {f"app{number}": "web" for number in range(25)})
+    node.add(reboot="always")
+    assert warnings(node)[forecast.MAX_WARNINGS :] == ["5 more warnings."]
