@@ -8,10 +8,11 @@ from pathlib import Path
 from nanny_ops import __version__
 from nanny_ops.cli.serve import bind
 from nanny_ops.control.app import open_database
+from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.services import backup as service
 from nanny_ops.control.services.backup import DATA, DATABASE, Kind, Manifest
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import schema
+from nanny_ops.control.store import playbook_run, schema
 from nanny_ops.control.store.copy import check_sqlite, copy_sqlite, postgres_environ
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.run import run
@@ -66,7 +67,21 @@ def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
         else:
             _restore_postgres(settings, tree / DATABASE["postgresql"], force=force)
         _restore_data(settings.data_dir, tree / DATA)
+    if f"{DATA}playbooks/home" in manifest.files:
+        _keep_from_running(settings)
     return manifest
+
+
+def _keep_from_running(settings: Settings) -> None:
+    """Mark the open playbook runs as started: they may have run since the backup, and no run starts twice."""
+    database, folders = open_database(settings), Folders(settings.data_dir / "playbooks")
+    try:
+        run_ids = database.read_now(playbook_run.open_ids)
+    finally:
+        database.close()
+    for folder in map(folders.of, run_ids):
+        folder.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.begin()
 
 
 def _kind(settings: Settings) -> Kind:

@@ -25,8 +25,11 @@ FORMAT = 1
 MANIFEST, DATA = "manifest.json", "data/"
 #: Member of the tar that is the database.
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
-#: Other content of the data directory that is backed up: keys, and outputs of scripts.
-INCLUDED = ("secret.key", "signing.key", "results")
+#: Other content of the data directory that is backed up: keys, outputs of scripts, and the id by which playbook runs
+#: belong to this directory.
+INCLUDED = ("secret.key", "signing.key", "results", "playbooks/home")
+#: What is backed up of each playbook run. Its variables and keys are not; they are deleted when the run ends.
+RUNS, OF_A_RUN = "playbooks/runs", ("began", "end.json", "events.jsonl", "output.txt")
 NAME = re.compile(r"nanny-ops-\d{8}T\d{6}Z\.tar\.gz")
 #: Compression level: most of the gain for little time.
 COMPRESSION = 3
@@ -116,18 +119,18 @@ def surplus(directory: Path, keep: int) -> list[Path]:
 
 
 def _members(data_dir: Path) -> Iterator[tuple[str, Path]]:
-    for name in INCLUDED:
-        path = data_dir / name
-        for file in [path] if path.is_file() else _files_below(path):
-            if file.is_file() and not file.is_symlink():
-                yield DATA + str(file.relative_to(data_dir)), file
+    files = [file for name in INCLUDED for file in (data_dir / name, *_files_below(data_dir / name))]
+    files += [run / name for run in sorted((data_dir / RUNS).glob("*")) for name in OF_A_RUN]
+    for file in files:
+        if file.is_file() and not file.is_symlink():
+            yield DATA + str(file.relative_to(data_dir)), file
 
 
 def _files_below(directory: Path) -> list[Path]:
     """Return the files below a directory, without those of directories that retention deletes meanwhile."""
 
     def fail(error: OSError) -> None:
-        if not isinstance(error, FileNotFoundError):
+        if not isinstance(error, FileNotFoundError | NotADirectoryError):
             raise error
 
     return sorted(Path(parent, name) for parent, _, names in os.walk(directory, onerror=fail) for name in names)

@@ -40,6 +40,11 @@ def unattended(tx: Tx, since: int) -> list[Operation]:
     return [Operation(**row._mapping) for row in tx.connection.execute(select(operations).where(stale))]
 
 
+def open_ids(tx: Tx) -> list[str]:
+    """Return the ids of all open runs; the tables may be those of an older release."""
+    return list(tx.connection.scalars(select(operations.c.id).where(RUNS & operations.c.status.in_(OPEN))))
+
+
 def count_pending(tx: Tx, home: str) -> int:
     """Return how many runs of a home have not started."""
     pending = RUNS & (operations.c.claim == home) & (operations.c.status == Status.PENDING)

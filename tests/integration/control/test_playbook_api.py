@@ -3,15 +3,19 @@
 import json
 import os
 import signal
+import tarfile
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
 
+from nanny_ops.cli import backup
 from nanny_ops.control.playbooks import process_tree
+from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import Server, make_server, sign_in
 
 #: Seconds for what takes some on a quiet machine.
@@ -281,3 +285,36 @@ def test_a_vault_file_that_cannot_be_read_is_told_before_anything_runs(site: Ser
     answer = boss.post("/api/playbook-runs", json={"playbook": "facts", "check": True})
     assert answer.status_code == 503
     assert "playbook_vault_password_file" in answer.json()["error"]["message"]
+
+
+def test_a_restored_backup_has_the_output_and_starts_no_run_again(site: Server, tmp_path: Path) -> None:
+    old = make_server(
+        tmp_path / "old", **site.env, NANNY_PLAYBOOK_PARALLEL="1", NANNY_BACKUP_DIR=str(tmp_path / "kept")
+    )
+    new = replace(old, data_dir=tmp_path / "new", env=old.env | {"NANNY_PORT": "0"})
+    old.start()
+    try:
+        with sign_in(old, "admin") as client:
+            given = {"note": "a note", "where": str(tmp_path / "note")}
+            done = ended(client, order(client, "look", vars=given, check=True))
+            said = client.get(f"/api/playbook-runs/{done['id']}/output").text
+            running, waiting = (order(client, "hang", vars={"where": str(tmp_path / name)}) for name in ("one", "two"))
+            pids(tmp_path / "one")
+            file, _ = backup.make(old.settings, now())
+            for run in (waiting, running):
+                client.post(f"/api/playbook-runs/{run['id']}/cancel").raise_for_status()
+                ended(client, run)
+    finally:
+        old.stop()
+    with tarfile.open(file) as tar:
+        assert [name for name in tar.getnames() if "/runner/" in name or "/ansible/" in name] == []
+    backup.restore(new.settings, file, force=False)
+    new.start()
+    try:
+        with sign_in(new, "admin") as client:
+            assert "PLAY RECAP" in said
+            assert client.get(f"/api/playbook-runs/{done['id']}/output").text == said
+            assert [ended(client, run)["outcome"] for run in (running, waiting)] == ["unknown", "unknown"]
+    finally:
+        new.stop()
+    assert not (tmp_path / "two").exists()
