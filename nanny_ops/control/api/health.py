@@ -11,16 +11,18 @@ from nanny_ops import __version__
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import Control, State, person
-from nanny_ops.control.services.dependency import Checker, DependencyReport, check_database
+from nanny_ops.control.services.dependency import Checker, DependencyReport, check_database, storage_problem
+from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.clock import stamp
 
 
 class Health(BaseModel):
-    """``status`` is healthy, starting, draining or failed."""
+    """``status`` is healthy, starting, draining, failed, or unhealthy with the cause in ``detail``."""
 
     status: str
     timestamp: str
     version: str
+    detail: str = ""
 
 
 class Liveness(BaseModel):
@@ -40,15 +42,19 @@ router = Router(tags=["health"])
 RETRY = {"Retry-After": "5"}
 
 
-@router.get("/health", response_model=Health, responses={503: {"description": "Starting or draining; see Retry-After"}})
+@router.get(
+    "/health", response_model=Health, responses={503: {"description": "Starting, draining, or nothing can be stored"}}
+)
 async def get_health(control: Control) -> JSONResponse:
-    """Return whether requests are served; no sign-in."""
+    """Return whether requests are served and changes can be stored; no sign-in."""
     ready = control.phase == "ready"
     body = {
         "status": "healthy" if ready else control.phase,
         "timestamp": stamp(control.clock()),
         "version": __version__,
     }
+    if ready and (problem := await storage_problem(control.database, control.settings)):
+        ready, body = False, body | {"status": "unhealthy", "detail": problem}
     return JSONResponse(body, 200 if ready else 503, headers=None if ready else RETRY)
 
 
@@ -61,20 +67,23 @@ async def get_readiness(control: Control) -> JSONResponse:
     """Return whether all required dependencies respond; each check has two seconds."""
     checks: dict[str, Any] = {
         "database": await _database(control),
+        "storage": await storage_problem(control.database, control.settings) or "writable",
         "event_log": "following" if control.phase == "ready" else control.phase,
         "migrations": "pending" if control.phase in {"starting", "failed"} else "applied",
         "redis": "not_configured",
         "clickhouse": "not_configured",
     }
-    is_ready = control.phase == "ready" and checks["database"] == "connected"
+    is_ready = control.phase == "ready" and checks["database"] == "connected" and checks["storage"] == "writable"
     return JSONResponse(
         {"ready": is_ready, "checks": checks}, 200 if is_ready else 503, headers=None if is_ready else RETRY
     )
 
 
 @router.get("/api/health")
-async def get_chat_health() -> Liveness:
+async def get_chat_health(control: Control) -> Liveness:
     """Return that the chat API is served; no sign-in."""
+    if problem := await storage_problem(control.database, control.settings):
+        raise Unavailable(problem)
     return Liveness(status="ok")
 
 
@@ -93,6 +102,7 @@ async def get_dependencies(request: Request, control: Control) -> DependencyRepo
 async def export_process_metrics(control: Control) -> Response:
     """Return this process's metrics for Prometheus; they contain no names."""
     control.counts.streams.set(len(control.streams))
+    control.counts.writable.set(not await storage_problem(control.database, control.settings))
     return Response(generate_latest(control.counts.registry), media_type=CONTENT_TYPE_LATEST)
 
 

@@ -10,6 +10,7 @@ from typing import Literal
 from nanny_ops.control.llm import anthropic, openai
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings import ModelSettings, Settings
+from nanny_ops.control.store import storage_fault
 from nanny_ops.control.store.database import Database, Tx, ping
 from nanny_ops.errors import NannyError
 
@@ -29,7 +30,7 @@ class Dependency:
 
 @dataclass(frozen=True)
 class DependencyReport:
-    """``overall_status`` is unhealthy without the database, and degraded without a model or the identity provider."""
+    """``overall_status`` is unhealthy without database or storage, degraded without a model or identity provider."""
 
     dependencies: dict[str, Dependency]
     overall_status: Status
@@ -53,7 +54,9 @@ class Checker:
         database, remote = await asyncio.gather(check_database(self._database), self._check_remote(now.timestamp()))
         found = dict.fromkeys(("postgresql", "redis", "clickhouse", "openai_api", "oidc"), UNUSED) | remote
         found |= {"database": database, "postgresql": UNUSED if self._database.sqlite else database}
-        if database.status != "healthy":
+        problem = await storage_problem(self._database, self._settings)
+        found["storage"] = Dependency("unhealthy" if problem else "healthy", detail=problem)
+        if database.status != "healthy" or problem:
             return DependencyReport(found, "unhealthy")
         if person is not None:
             found |= await self._database.read(lambda tx: _clusters(tx, person, now))
@@ -73,6 +76,13 @@ class Checker:
 async def check_database(database: Database) -> Dependency:
     """Send the database a query."""
     return await _measure(_ping(database))
+
+
+async def storage_problem(database: Database, settings: Settings) -> str:
+    """Return why changes or outputs cannot be stored, else an empty string."""
+    if fault := await asyncio.to_thread(storage_fault.of_directory, settings.data_dir):
+        return f"The data directory cannot be written: {fault}."
+    return f"The database cannot be written: {fault}." if (fault := database.fault) else ""
 
 
 async def _ping(database: Database) -> None:

@@ -20,6 +20,11 @@ class ProcessMetrics:
         )
         self.sockets = Gauge("nanny_websockets_open", "Open WebSockets.", registry=self.registry)
         self.streams = Gauge("nanny_streams_open", "Open event streams.", registry=self.registry)
+        self.writable = Gauge(
+            "nanny_storage_writable",
+            "0 while the database or the data directory cannot be written.",
+            registry=self.registry,
+        )
         self.operations = Counter("nanny_operations", "Operations ended.", ["kind", "outcome"], registry=self.registry)
         self.silences = Counter(
             "nanny_leases_lapsed",

@@ -21,6 +21,7 @@ import structlog
 from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select
 from sqlalchemy.exc import DataError, DBAPIError, InterfaceError, OperationalError, StatementError
 
+from nanny_ops.control.store import storage_fault
 from nanny_ops.control.store.audit_actor import CALLER, SYSTEM, Caller
 from nanny_ops.control.store.engine import begin, make_engine
 from nanny_ops.control.store.transaction import Tx as Tx
@@ -45,6 +46,8 @@ UNSTORABLE = "A value in the request is one that the database cannot hold."
 #: PostgreSQL's codes for a transaction that it rolled back in a conflict (deadlock, serialization), and the number of
 #: attempts.
 CONFLICT_CODES, TRIES = frozenset({"40P01", "40001"}), 3
+#: Seconds for which a fault of the storage counts, unless rows are stored meanwhile.
+FAULT_SECONDS = 60.0
 CLOSED = "The control plane is shutting down."
 #: Savepoints for single writes of a commit; plain SQL, since an object for each costs more than the statement.
 _SAVEPOINT, _RELEASE, _ROLLBACK = "SAVEPOINT work", "RELEASE SAVEPOINT work", "ROLLBACK TO SAVEPOINT work"
@@ -82,6 +85,8 @@ class Database:
     seal: bytes = field(default=b"", repr=False)
     _queue: "queue.SimpleQueue[_Work | None]" = field(default_factory=queue.SimpleQueue)
     _closed: bool = False
+    #: The last fault of the storage, and its monotonic time.
+    _fault: tuple[str, float] = ("", 0.0)
 
     def __post_init__(self) -> None:
         """Open nothing yet; engines connect on first use."""
@@ -96,6 +101,12 @@ class Database:
     def engine(self) -> Engine:
         """Return the writing engine, for migrations before :meth:`start`."""
         return self._engine
+
+    @property
+    def fault(self) -> str:
+        """Return why the storage has refused the last change, else an empty string."""
+        fault, at = self._fault
+        return fault if time.monotonic() - at < FAULT_SECONDS else ""
 
     def start(self) -> None:
         """Begin to accept writes and, on PostgreSQL, to listen for commits of other processes."""
@@ -216,6 +227,8 @@ class Database:
             durable = any(work.durable for work in group)
             with self._engine.connect() as connection, begin(connection, durable=durable):
                 logged = _run(connection, group)
+            if logged or any(work.rows for work in group):  # a commit without changes proves nothing
+                self._fault = ("", 0.0)
         except Exception as error:  # noqa: BLE001  passed to the callers, who would otherwise wait forever
             logged = False
             if len(group) > 1:  # one bad row must not cost the others their commit
@@ -225,6 +238,8 @@ class Database:
             if tries > 1 and getattr(getattr(error, "orig", None), "sqlstate", None) in CONFLICT_CODES:
                 self._commit(group, tries - 1)
                 return
+            if fault := storage_fault.of_error(error):
+                self._fault = (fault, time.monotonic())
             group[0].error = _translate(error)
         if logged:
             self._wake()
@@ -302,10 +317,13 @@ def _in_savepoint(connection: Connection, work: _Work, run: Callable[[Tx], Any],
 def _translate(error: BaseException) -> BaseException:
     if _is_unstorable(error):
         return BadRequest(UNSTORABLE)
-    if not isinstance(error, OperationalError | InterfaceError | OSError):
+    fault = storage_fault.of_error(error)
+    if not (fault or isinstance(error, OperationalError | InterfaceError | OSError)):
         return error
     log.error("database cannot be written", reason=str(getattr(error, "orig", error)))
-    return DatabaseUnreachable("The database cannot be written.")
+    return DatabaseUnreachable(
+        f"The database cannot be written: {fault}." if fault else "The database cannot be written."
+    )
 
 
 def is_query_error(error: BaseException) -> bool:
