@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import ipaddress
 import os
 import resource
 import socket
@@ -60,6 +61,11 @@ def serve(
     flags = {"host": host, "port": port, "tls_cert": tls_cert, "tls_key": tls_key, "behind_proxy": behind_proxy}
     settings = load(os.environ, flags, config)
     refuse_open_bind(settings)
+    if proxies(settings) and not (settings.trusted_proxies or is_loopback(settings.host)):
+        sys.stderr.write(
+            "A proxy on another machine is not trusted, so all its clients share one address in limits and the audit "
+            "log. Name its address in trusted_proxies.\n"
+        )
     check_certificate(settings.tls_cert, settings.tls_key)
     configure_logging(settings)
     allow_open_files()
@@ -83,15 +89,33 @@ def allow_open_files() -> None:
 
 def refuse_open_bind(settings: Settings) -> None:
     """Raise SettingsError for an address others can reach when nothing encrypts what they send."""
-    if settings.anonymous_chat and (settings.behind_proxy or not is_loopback(settings.host)):
+    if (proxies(settings) or not is_loopback(settings.host)) and settings.anonymous_chat:
         raise SettingsError("anonymous_chat needs a control plane on loopback without a proxy; turn it off.")
     if settings.tls_cert or settings.behind_proxy or is_loopback(settings.host):
         return
     raise SettingsError(
         f"Will not listen on {settings.host} in plain text: passwords and tokens would be sent unencrypted. "
-        "Give --tls-cert and --tls-key, or --behind-proxy if a reverse proxy on this machine terminates TLS, "
+        "Give --tls-cert and --tls-key, or --behind-proxy if a reverse proxy terminates TLS, "
         "or listen on 127.0.0.1."
     )
+
+
+def proxies(settings: Settings) -> list[str]:
+    """Return the networks whose forwarding headers count. Raises SettingsError."""
+    trusted = ["127.0.0.1", "::1"] if settings.behind_proxy else []
+    for given in settings.trusted_proxies.replace(",", " ").split():
+        try:
+            network = ipaddress.ip_network(given)
+        except ValueError as error:
+            raise SettingsError(
+                f"Setting 'trusted_proxies': {error}. Give addresses or networks, such as 192.0.2.7 or 192.0.2.0/28."
+            ) from None
+        if not network.prefixlen:
+            raise SettingsError(f"Setting 'trusted_proxies': with {given} anybody could claim any address.")
+        trusted.append(str(network))
+    # A socket that listens on :: sees its IPv4 peers in this form.
+    mapped = [ipaddress.ip_network(item) for item in trusted if ":" not in item]
+    return trusted + [f"::ffff:{network.network_address}/{96 + network.prefixlen}" for network in mapped]
 
 
 def check_certificate(certificate: Path | None, key: Path | None) -> None:
@@ -166,8 +190,8 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         access_log=False,
         ssl_certfile=pem_path(settings.tls_cert),
         ssl_keyfile=pem_path(settings.tls_key),
-        proxy_headers=settings.behind_proxy,
-        forwarded_allow_ips="127.0.0.1,::1",
+        proxy_headers=bool(proxies(settings)),
+        forwarded_allow_ips=proxies(settings),
         timeout_graceful_shutdown=GRACE,
         timeout_keep_alive=IDLE,
         server_header=False,

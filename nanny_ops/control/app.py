@@ -6,6 +6,7 @@ import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime
+from itertools import chain
 from pathlib import Path
 
 import structlog
@@ -13,7 +14,8 @@ from fastapi import FastAPI
 
 from nanny_ops import __version__
 from nanny_ops.control import legacy, scheduler
-from nanny_ops.control.api import ROUTERS, openapi, problem
+from nanny_ops.control.api import ROUTERS, openapi, problem, sub_path
+from nanny_ops.control.api.address import VERSION_PREFIX
 from nanny_ops.control.api.middleware import Gate
 from nanny_ops.control.api.router_loader import RouterLoader
 from nanny_ops.control.api.state import State
@@ -96,9 +98,9 @@ def make_state(settings: Settings) -> State:
 def _make_models(settings: Settings, database: Database, clock: Callable[[], datetime]) -> ModelCache | None:
     if not settings.models:
         return None
-    chain = ModelChain([make_provider(model) for model in settings.models], settings.llm_timeout_seconds)
+    models = ModelChain([make_provider(model) for model in settings.models], settings.llm_timeout_seconds)
     identity = repr([(model.provider, model.model, model.base_url) for model in settings.models])
-    return ModelCache(chain, database, clock, identity)
+    return ModelCache(models, database, clock, identity)
 
 
 def _make_investigator(
@@ -114,7 +116,9 @@ def _make_investigator(
 
 
 def create_app(settings: Settings) -> FastAPI:
-    """Return the control plane as an ASGI app."""
+    """Return the control plane as an ASGI app. Raises SettingsError."""
+    prefix = sub_path.prefix_of(settings)
+    sub_path.check(prefix, [VERSION_PREFIX, "/openapi.json", *chain.from_iterable(SECTIONS.values())])
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
     notifier = Notifier(state.database, state.bus, lambda: state.clock())
@@ -167,6 +171,8 @@ def create_app(settings: Settings) -> FastAPI:
     problem.install(app, ())
     openapi.install(app)
     app.add_middleware(Gate, state=state, direct=routers.direct, load=routers.load)
+    if prefix:
+        app.add_middleware(sub_path.SubPath, prefix=prefix)
     return app
 
 

@@ -91,6 +91,9 @@ class Settings(BaseModel):
     behind_proxy: bool = Field(
         False, description="Trust the forwarding headers of a reverse proxy on this machine that terminates TLS."
     )
+    trusted_proxies: str = Field(
+        "", description="Addresses or networks of reverse proxies on other machines, separated by commas."
+    )
     public_url: str = Field(
         "", description="URL by which users and agents reach the control plane; shown as verification_uri."
     )
@@ -120,6 +123,9 @@ class Settings(BaseModel):
     )
     oidc_client_id: str = Field("", description="Client ID at that provider; if empty, single sign-on is off.")
     oidc_client_secret: SecretStr = Field(SecretStr(""), description="Client secret at that provider.")
+    oidc_ca_file: Path | None = Field(
+        None, description="File with the CA certificates in PEM for that provider; default: those of the system."
+    )
     oidc_trust_email: bool = Field(
         False, description="Accept e-mail addresses that the provider does not mark as verified."
     )
@@ -259,7 +265,9 @@ class Settings(BaseModel):
     def _from_json(cls, given: Any) -> Any:
         return json.loads(given or "[]") if isinstance(given, str) else given
 
-    @field_validator("llm_redact", "authorized_javascript_origins", "oidc_signup_domains", mode="before")
+    @field_validator(
+        "llm_redact", "authorized_javascript_origins", "oidc_signup_domains", "trusted_proxies", mode="before"
+    )
     @classmethod
     def _from_list(cls, given: Any) -> Any:
         if isinstance(given, str) and given.startswith('["'):

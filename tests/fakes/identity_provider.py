@@ -36,6 +36,7 @@ class Code(Base, OAuth2AuthorizationCodeMixin):
 class User:
     email: str
     verified: bool
+    hosted_domain: str = ""
 
     def get_user_id(self) -> str:
         return f"id-{self.email}"
@@ -70,7 +71,8 @@ class IdTokens(OpenIDCode):
         return {"iss": flask.request.host_url}
 
     def generate_user_info(self, user: User, _scope: str, **_: Any) -> UserInfo:
-        return UserInfo(sub=user.get_user_id(), email=user.email, email_verified=user.verified)
+        claims = {"email": user.email, "email_verified": user.verified, "hd": user.hosted_domain}
+        return UserInfo(sub=user.get_user_id(), **{name: value for name, value in claims.items() if value != ""})
 
 
 def make_app(redirect_uris: list[str]) -> flask.Flask:
@@ -98,7 +100,7 @@ def make_app(redirect_uris: list[str]) -> flask.Flask:
         grant, form = server.get_consent_grant(), flask.request.form
         if not form:
             return '<form method="post"><input name="address"></form>'
-        user = None if "deny" in form else User(form["address"], "unverified" not in form)
+        user = None if "deny" in form else User(form["address"], "unverified" not in form, form.get("hd", ""))
         return server.create_authorization_response(grant_user=user, grant=grant)
 
     app.add_url_rule("/token", "token", server.create_token_response, methods=["POST"])
@@ -107,11 +109,11 @@ def make_app(redirect_uris: list[str]) -> flask.Flask:
 
 
 @contextmanager
-def serve_provider(redirect_uris: list[str]) -> Iterator[str]:
-    """Yield the issuer's URL; for a browser, localhost is another site than 127.0.0.1."""
-    with make_server("127.0.0.1", 0, make_app(redirect_uris), threaded=True) as server:
+def serve_provider(redirect_uris: list[str], tls: tuple[str, str] | None = None) -> Iterator[str]:
+    """Yield the issuer's URL; for a browser, localhost is another site than 127.0.0.1. ``tls``: certificate and key."""
+    with make_server("127.0.0.1", 0, make_app(redirect_uris), threaded=True, ssl_context=tls) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         try:
-            yield f"http://localhost:{server.server_port}"
+            yield f"{'https' if tls else 'http'}://localhost:{server.server_port}"
         finally:
             server.shutdown()

@@ -16,9 +16,18 @@ HOME_PAGE, SIGN_IN_PAGE = "/console", "/console/sign-in"
 #: Messages by the ``error`` of the sign-in page. A link carries only the code, so it cannot put its own text there.
 SIGN_IN_ERRORS = {
     "access_denied": "The identity provider did not sign you in. Try again, or use your password.",
-    "unverified_email": "The identity provider has not verified your e-mail address. Verify it there first.",
+    "no_email": "The identity provider has sent no e-mail address. Your account there needs one, and the provider "
+    "must put it into the claim 'email'.",
+    "unverified_email": "The identity provider does not mark your e-mail address as verified. Verify it there. Entra "
+    "ID, Authentik and Keycloak often mark no address so: if users cannot choose theirs, an admin can set "
+    "oidc_trust_email = true.",
+    "unmanaged_account": "This Google account is not managed by a domain in oidc_signup_domains. Choose the account "
+    "of your organization, or ask an admin for an account.",
+    "server_error": "Single sign-on has failed. Try again, or use your password.",
     "no_account": "There is no enabled account for this identity. Ask an admin for one.",
 }
+#: The cookie that carries the cause of ``server_error`` to the sign-in page, encrypted, and its seconds.
+CAUSE, CAUSE_LIFETIME = "nanny_sign_in_cause", 120
 
 
 def host_cookie(request: HTTPConnection, name: str = "nanny_session") -> str:
@@ -85,7 +94,10 @@ def host_of(url: str) -> str:
 
 def is_local(request: HTTPConnection) -> bool:
     """Return whether a request comes from this machine, and neither through a proxy nor by DNS rebinding."""
-    if _settings(request).behind_proxy or "x-forwarded-for" in request.headers or "forwarded" in request.headers:
+    settings = _settings(request)
+    if settings.behind_proxy or settings.trusted_proxies:
+        return False
+    if "x-forwarded-for" in request.headers or "forwarded" in request.headers:
         return False
     host = host_of(f"http://{request.headers.get('host', '')}")
     return request.client is not None and is_loopback(request.client.host) and is_loopback(host)

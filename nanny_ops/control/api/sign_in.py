@@ -5,26 +5,35 @@ from dataclasses import asdict
 from typing import Annotated, Any
 from urllib.parse import urlencode
 
-from fastapi import Depends, Query, Request
+import structlog
+from fastapi import APIRouter, Depends, Query, Request, Response
 from fastapi.responses import RedirectResponse
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.api import browser
 from nanny_ops.control.api.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.api.admission import Handler, Route
 from nanny_ops.control.api.limit import admit
 from nanny_ops.control.api.router_loader import Router
+from nanny_ops.control.api.start_page import prefers_html
 from nanny_ops.control.api.state import Control, Peer, set_caller, state_of
 from nanny_ops.control.api.user import set_session_cookie
 from nanny_ops.control.services import identity as identities
 from nanny_ops.control.services import session as sessions
 from nanny_ops.control.services.limit import LOGIN
 from nanny_ops.control.settings import is_loopback, origin_of
-from nanny_ops.errors import BadRequest, Forbidden, ValidationFailed
+from nanny_ops.errors import BadRequest, Forbidden, NannyError, ServiceFailed, ValidationFailed
 from nanny_ops.protocol.user import SessionTokens
 
+log = structlog.get_logger()
 router = Router(prefix="/api/auth", tags=["people"])
 #: The cookie that holds a sign-in while the browser is at the provider, and the seconds that this may take.
 ATTEMPT, ATTEMPT_LIFETIME = "nanny_sign_in", 600
+#: The other errors of an authorization response (RFC 6749, section 4.1.2.1).
+OAUTH_ERRORS = frozenset({
+    "invalid_request", "invalid_scope", "server_error", "temporarily_unavailable", "unauthorized_client",
+    "unsupported_response_type",
+})  # fmt: skip
 Parameter = Annotated[str, Query(max_length=4096)]
 
 
@@ -90,8 +99,33 @@ async def login_as_developer(body: DeveloperLogin, control: Control) -> dict[str
     return sessions.begin(control.sessions.keyring, user.id, control.clock())
 
 
-# Browsers navigate to the next two; a client that is generated from the OpenAPI document has no use for them.
-@router.get("/login", include_in_schema=False, dependencies=[LIMITED_BY_ADDRESS])
+class _NavigatedRoute(Route):
+    """A route that a browser navigates to: it gets an error as a page, where a program gets JSON."""
+
+    def get_route_handler(self) -> Handler:
+        endpoint = super().get_route_handler()
+
+        async def handle(request: Request) -> Response:
+            request.state.target = ""
+            try:
+                return await endpoint(request)
+            except NannyError as error:
+                log.warning("single sign-on failed", reason=error.message)
+                if not prefers_html(request.headers.get("accept", "")):
+                    raise
+                control, message = state_of(request), f"Single sign-on has failed. {error.message}"[:600]
+                cause = control.sessions.keyring.encrypt(browser.CAUSE, {"message": message}, control.clock())
+                browser.set_cookie(request, browser.CAUSE, cause, browser.CAUSE_LIFETIME)
+                return _refuse(request.state.target, "server_error", message)
+
+        return handle
+
+
+# A client that is generated from the OpenAPI document has no use for these.
+_navigated = APIRouter(prefix=router.prefix, route_class=_NavigatedRoute, include_in_schema=False)
+
+
+@_navigated.get("/login", dependencies=[LIMITED_BY_ADDRESS])
 async def start_single_sign_on(
     request: Request, control: Control, target: Annotated[str, Query(alias="next", max_length=2000)] = ""
 ) -> RedirectResponse:
@@ -100,6 +134,7 @@ async def start_single_sign_on(
 
     if browser.local_path(target, "") != target and origin_of(target) not in control.settings.origins:
         raise ValidationFailed("next: give a path of this site, or a URL of an authorized origin.", field="next")
+    request.state.target = target
     attempt = oidc.Attempt(_redirect_uri(request), target)
     url = await oidc.authorization_url(control.settings, attempt)
     cookie = control.sessions.keyring.encrypt(ATTEMPT, asdict(attempt), control.clock())
@@ -107,18 +142,28 @@ async def start_single_sign_on(
     return RedirectResponse(url, 302)
 
 
-@router.get("/callback", include_in_schema=False, dependencies=[Depends(_count_attempt)])
+@_navigated.get("/callback", dependencies=[Depends(_count_attempt)])
 async def finish_single_sign_on(
-    request: Request, control: Control, code: Parameter = "", state: Parameter = "", error: Parameter = ""
+    request: Request,
+    control: Control,
+    code: Parameter = "",
+    state: Parameter = "",
+    error: Parameter = "",
+    error_description: Parameter = "",
 ) -> RedirectResponse:
     """Handle the provider's response, and redirect to ``next`` with a session or an error."""
     from nanny_ops.control.services import oidc
 
     now, cookie = control.clock(), browser.host_cookie(request, ATTEMPT)
     kept = control.sessions.keyring.decrypt(ATTEMPT, request.cookies.get(cookie, ""), now, ATTEMPT_LIFETIME)
+    request.state.target = kept["target"] if kept else ""
+    is_own = kept is not None and hmac.compare_digest(state.encode(), kept["state"].encode())
     if error:  # nothing is granted, so it does not matter that some providers omit the state
-        return _refuse(kept["target"] if kept else "", "access_denied")
-    if kept is None or not code or not hmac.compare_digest(state.encode(), kept["state"].encode()):
+        said = _provider_error(error, error_description, is_own=is_own)
+        if said and not origin_of(request.state.target) and prefers_html(request.headers.get("accept", "")):
+            raise ServiceFailed(f"{oidc.NAME} answered '{said}'.")
+        return _refuse(request.state.target, "access_denied")
+    if kept is None or not code or not is_own:
         raise BadRequest(
             f"This sign-in has expired or began elsewhere; start again at {_site(request)}{browser.SIGN_IN_PAGE}."
         )
@@ -136,9 +181,19 @@ async def finish_single_sign_on(
     return _with_fragment(attempt.target or browser.HOME_PAGE, tokens)
 
 
-def _refuse(target: str, code: str) -> RedirectResponse:
+router.routes.extend(_navigated.routes)
+
+
+def _provider_error(code: str, description: str, *, is_own: bool) -> str:
+    """Return what the provider says beyond a plain refusal. Without the state, anybody's link could carry a text."""
+    if is_own and description:
+        return " ".join(f"{code}: {description}".split())[:400]
+    return code[:64] if code != "access_denied" and (is_own or code in OAUTH_ERRORS) else ""
+
+
+def _refuse(target: str, code: str, message: str = "") -> RedirectResponse:
     if origin_of(target):
-        return _with_fragment(target, {"error": code, "error_description": browser.SIGN_IN_ERRORS[code]})
+        return _with_fragment(target, {"error": code, "error_description": message or browser.SIGN_IN_ERRORS[code]})
     query = {"error": code} | ({"next": target} if target not in {"", browser.HOME_PAGE} else {})
     return RedirectResponse(f"{browser.SIGN_IN_PAGE}?{urlencode(query)}", 302)
 

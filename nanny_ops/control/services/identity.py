@@ -16,7 +16,9 @@ from nanny_ops.errors import Forbidden
 NO_HASH = "!"
 #: The account of clients without a token, if ``anonymous_chat`` is on.
 ANONYMOUS = "anonymous@localhost"
-Refusal = Literal["unverified_email", "no_account"]
+#: Anybody can make a Google account with any address; only the claim ``hd`` says that its domain manages it.
+GOOGLE, GOOGLE_MAIL = "https://accounts.google.com", frozenset({"gmail.com", "googlemail.com"})
+Refusal = Literal["no_email", "unverified_email", "unmanaged_account", "no_account"]
 
 
 @dataclass(frozen=True)
@@ -28,6 +30,8 @@ class Identity:
     email: str
     email_verified: bool
     name: str = ""
+    #: Google's ``hd``: the domain of the organization that manages the account.
+    hosted_domain: str = ""
 
 
 def sign_in(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> users.User | Refusal:
@@ -60,13 +64,18 @@ def anonymous(tx: Tx, now: datetime) -> users.User:
 
 def _link(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> users.User | Refusal:
     email = identity.email
-    if not email or not (identity.email_verified or settings.oidc_trust_email):
+    if not email:
+        return "no_email"
+    if not (identity.email_verified or settings.oidc_trust_email):
         return "unverified_email"
     if email.lower().isascii() and not email.isascii():  # the Kelvin sign would match the k of another address
         return "no_account"
     user = users.by_email(tx, email)
     domains = {domain.strip().removeprefix("@") for domain in settings.oidc_signup_domains.lower().split(",")} - {""}
-    if user is None and email.lower().partition("@")[2] in domains:
+    if user is None and (domain := email.lower().partition("@")[2]) in domains:
+        is_managed = domain in GOOGLE_MAIL or identity.hosted_domain.lower() in domains
+        if identity.issuer.rstrip("/") == GOOGLE and not is_managed:
+            return "unmanaged_account"
         user = people.add(tx, email, "viewer", NO_HASH, now, name="".join(filter(str.isprintable, identity.name))[:255])
     if user is None or user.disabled or not store.link(tx, user.id, identity.issuer, identity.subject):
         return "no_account"

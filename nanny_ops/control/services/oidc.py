@@ -4,9 +4,11 @@ The provider's metadata and keys are read at each sign-in, so that a key rotatio
 """
 
 import secrets
+import ssl
 from base64 import b64encode
 from dataclasses import dataclass, field
 from datetime import datetime
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
@@ -23,6 +25,7 @@ from nanny_ops.control.services import remote_json
 from nanny_ops.control.services.identity import Identity
 from nanny_ops.control.settings import Settings, is_loopback, origin_of
 from nanny_ops.errors import InvalidGrant, Misconfigured, ServiceFailed
+from nanny_ops.protocol import text_file
 
 NAME = "The identity provider"
 #: Public-key algorithms only: with "none" or a shared key, others could make an ID token.
@@ -59,7 +62,7 @@ async def discover(settings: Settings, seconds: float = remote_json.TIMEOUT) -> 
     if not (settings.oidc_client_id and issuer):
         raise Misconfigured("Single sign-on is off: set oidc_issuer and oidc_client_id, or POST e-mail and password.")
     _require_tls(issuer)
-    found = await remote_json.request(NAME, f"{issuer}/.well-known/openid-configuration", seconds=seconds)
+    found = await _ask(settings, f"{issuer}/.well-known/openid-configuration", seconds=seconds)
     try:
         provider = msgspec.convert(found, Provider)
     except msgspec.ValidationError as error:
@@ -89,20 +92,19 @@ async def identify(settings: Settings, attempt: Attempt, code: str, now: datetim
     """Exchange an authorization code for the identity. Raises InvalidGrant, and what :func:`discover` raises."""
     provider = await discover(settings)
     tokens = await _exchange(settings, provider, attempt, code)
-    keys = await remote_json.request(NAME, provider.jwks_uri)
+    keys = await _ask(settings, provider.jwks_uri)
     claims = verify(tokens, keys, provider.issuer, settings.oidc_client_id, attempt.nonce, now)
-    subject = claims["sub"]
+    subject, hosted_domain = claims["sub"], claims.get("hd")
     is_complete = "email" in claims and ("email_verified" in claims or settings.oidc_trust_email)
     if not is_complete and provider.userinfo_endpoint:  # some providers keep the ID token minimal
         _require_tls(provider.userinfo_endpoint)
         headers = {"Authorization": f"Bearer {tokens.get('access_token')}"}
-        claims = await remote_json.request(NAME, provider.userinfo_endpoint, headers=headers)
+        claims = await _ask(settings, provider.userinfo_endpoint, headers=headers)
         if claims.get("sub") != subject:
             raise ServiceFailed(f"{NAME} sent the profile of another user.")
     verified = claims.get("email_verified") in (True, "true")
-    return Identity(
-        provider.issuer, str(subject), str(claims.get("email") or ""), verified, str(claims.get("name") or "")
-    )
+    email, name = str(claims.get("email") or ""), str(claims.get("name") or "")
+    return Identity(provider.issuer, str(subject), email, verified, name, str(hosted_domain or ""))
 
 
 def verify(tokens: dict[str, Any], keys: Any, issuer: str, client_id: str, nonce: str, now: datetime) -> dict[str, Any]:
@@ -133,13 +135,31 @@ async def _exchange(settings: Settings, provider: Provider, attempt: Attempt, co
     else:
         form |= {"client_id": client} | ({"client_secret": secret} if secret else {})
     try:
-        return await remote_json.request(NAME, provider.token_endpoint, headers=headers, form=form)
+        return await _ask(settings, provider.token_endpoint, headers=headers, form=form)
     except ServiceFailed as error:
         if error.details.get("error") in {"invalid_client", "unauthorized_client"}:
             raise Misconfigured(f"{NAME} refuses this client; check oidc_client_id and oidc_client_secret.") from None
         if error.details.get("error") in {"invalid_grant", "invalid_request"}:
             raise InvalidGrant("The authorization code is invalid or used; sign in again.") from None
         raise
+
+
+async def _ask(settings: Settings, url: str, **options: Any) -> dict[str, Any]:
+    trust = _trust(settings.oidc_ca_file) if settings.oidc_ca_file else None
+    hint = "If its CA is private, name the CA's certificate in oidc_ca_file."
+    return await remote_json.request(NAME, url, trust=trust, trust_hint=hint, **options)
+
+
+def _trust(file: Path) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a server's own certificate may be the anchor
+    try:
+        context.load_verify_locations(cadata=text_file.pem(file.read_bytes()).decode("ascii", "ignore"))
+    except (ssl.SSLError, ValueError):
+        raise Misconfigured("oidc_ca_file has no certificate in PEM.") from None
+    except OSError as error:
+        raise Misconfigured(f"oidc_ca_file cannot be read: {error.strerror}.") from None
+    return context
 
 
 def _require_tls(*urls: str) -> None:

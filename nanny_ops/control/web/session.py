@@ -19,11 +19,13 @@ YEAR = 365 * 86_400
 @router.get("/sign-in")
 async def show_sign_in(request: Request, target: Annotated[str, Query(alias="next")] = "", error: str = "") -> Response:
     """Offer the password form, and the identity provider if there is one."""
-    settings = state_of(request).settings
+    control = state_of(request)
+    settings, sealed = control.settings, request.cookies.get(browser.CAUSE, "") if error == "server_error" else ""
+    cause = control.sessions.keyring.decrypt(browser.CAUSE, sealed, control.clock(), browser.CAUSE_LIFETIME)
     values = {
         "target": browser.local_path(target),
         "has_provider": bool(settings.oidc_client_id),
-        "refusal": browser.SIGN_IN_ERRORS.get(error),
+        "refusal": cause["message"] if cause else browser.SIGN_IN_ERRORS.get(error),
         "address": (settings.public_url or str(request.base_url)).rstrip("/"),
     }
     return view.render(request, None, "session.html", values)

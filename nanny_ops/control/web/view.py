@@ -15,7 +15,7 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from nanny_ops import __version__
-from nanny_ops.control.api import browser
+from nanny_ops.control.api import browser, sub_path
 from nanny_ops.control.api.state import state_of
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.web import asset, display, navigation, terms
@@ -93,6 +93,7 @@ def render(request: Request, person: Person | None, name: str, values: Mapping[s
         text = TEMPLATES.get_template(name).render({"person": person, **values})
     finally:
         _VIEW.reset(token)
+    text = sub_path.in_page(text, sub_path.prefix_of(state_of(request).settings))
     error = view.form.error
     status = getattr(error, "operator_status", error.status) if error else 200
     return HTMLResponse(text.encode(errors="replace"), status, error.headers if error else None)

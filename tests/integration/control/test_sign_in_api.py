@@ -1,7 +1,9 @@
 """Single sign-on against a real OpenID Connect provider on loopback, and the development login."""
 
+import html
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 from urllib.parse import parse_qsl
 
 import httpx
@@ -9,7 +11,9 @@ import pytest
 from playwright.sync_api import Page, expect
 from pydantic import SecretStr
 
-from nanny_ops.control.services import oidc
+from nanny_ops.control.services import identity, oidc
+from nanny_ops.control.services.certificate import issue, make_authority
+from nanny_ops.protocol.clock import now
 from tests.browser import chromium, tab
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
 from tests.served_app import (
@@ -157,3 +161,63 @@ def test_a_refusal_keeps_the_page_that_was_asked_for(plane: ServedApp, provider:
     target = "/device?user_code=BCDF-GHJK"
     page = plane.http.get(authorize(plane, provider, "nobody@example.com", target), follow_redirects=True)
     assert f'name="next" value="{target}"' in page.text
+
+
+def shown(plane: ServedApp, url: httpx.URL | str) -> str:
+    """Return the page on which a browser ends."""
+    page = plane.http.get(url, headers={"Accept": "text/html,*/*;q=0.8"}, follow_redirects=True)
+    assert (page.url.path, page.headers["content-type"]) == ("/console/sign-in", "text/html; charset=utf-8")
+    return html.unescape(page.text)
+
+
+def test_an_address_that_is_unverified_or_missing_gets_its_remedy(plane: ServedApp, provider: httpx.Client) -> None:
+    assert "oidc_trust_email" in shown(plane, authorize(plane, provider, plane.account().email, unverified="1"))
+    assert "has sent no e-mail address" in shown(plane, authorize(plane, provider, ""))
+
+
+@pytest.mark.parametrize(
+    ("address", "domain", "target"),
+    [
+        ("former@example.net", "", "/console/sign-in?error=unmanaged_account"),
+        ("other@example.net", "example.com", "/console/sign-in?error=unmanaged_account"),
+        ("staff@example.net", "example.net", "/console"),
+        ("private@gmail.com", "", "/console"),
+    ],
+)
+def test_with_google_only_managed_accounts_sign_up(
+    plane: ServedApp, provider: httpx.Client, monkeypatch: pytest.MonkeyPatch, address: str, domain: str, target: str
+) -> None:
+    monkeypatch.setattr(identity, "GOOGLE", str(provider.base_url).rstrip("/"))
+    plane.configure(oidc_signup_domains="example.net,gmail.com")
+    assert plane.http.get(authorize(plane, provider, address, "/console", hd=domain)).headers["location"] == target
+
+
+def test_a_browser_gets_the_cause_of_an_error_as_a_page(plane: ServedApp, provider: httpx.Client) -> None:
+    callback = authorize(plane, provider, plane.account().email, "/console/guests")
+    refusal = callback.copy_merge_params({"error": "invalid_scope", "error_description": "Scope <b>email</b> is off"})
+    page = shown(plane, refusal)
+    assert "answered 'invalid_scope: Scope <b>email</b> is off'" in page
+    assert 'name="next" value="/console/guests"' in page
+    assert "answered 'invalid_scope'." in shown(plane, refusal.copy_set_param("state", "of a foreign link"))
+    assert "began elsewhere" in shown(plane, callback.copy_set_param("state", "x"))
+    plane.configure(oidc_client_secret=SecretStr("wrong"))
+    assert "check oidc_client_id and oidc_client_secret" in shown(plane, callback)
+
+
+def test_a_private_ca_is_named_and_can_be_trusted(plane: ServedApp, tmp_path: Path) -> None:
+    authority = make_authority(now())
+    made = issue(authority, ["localhost"], now())
+    for name, content in {
+        "ca": b"\xef\xbb\xbf" + authority.certificate,
+        "cert": made.certificate,
+        "key": made.key,
+    }.items():
+        (tmp_path / name).write_bytes(content)
+    with serve_provider([], (str(tmp_path / "cert"), str(tmp_path / "key"))) as url:
+        plane.configure(oidc_issuer=url, oidc_client_id=CLIENT_ID)
+        assert "unable to get local issuer certificate. If its CA is private" in shown(plane, "/api/auth/login")
+        for name, problem in (("none", "cannot be read: No such file"), ("key", "has no certificate")):
+            plane.configure(oidc_ca_file=tmp_path / name)
+            assert f"oidc_ca_file {problem}" in shown(plane, "/api/auth/login")
+        plane.configure(oidc_ca_file=tmp_path / "ca")
+        assert plane.http.get("/api/auth/login").headers["location"].startswith(f"{url}/authorize?")

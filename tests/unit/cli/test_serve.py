@@ -6,8 +6,10 @@ import socket
 from datetime import UTC, datetime
 from pathlib import Path
 
+import httpx
 import pytest
 from fastapi import FastAPI
+from fastapi.responses import PlainTextResponse
 
 from nanny_ops.cli.serve import allow_open_files, bind, check_certificate, refuse_open_bind, uvicorn_config
 from nanny_ops.control.services import certificate
@@ -74,3 +76,28 @@ def test_a_certificate_is_not_refused_for_how_it_was_saved(tmp_path: Path, save:
     cert.write_bytes(SAVES[save](made.certificate.decode()))
     key.write_bytes(SAVES[save](made.key.decode()))
     check_certificate(cert, key)
+
+
+@pytest.mark.parametrize(
+    ("peer", "client"),
+    [
+        ("192.0.2.7", "203.0.113.9"),
+        ("::ffff:192.0.2.7", "203.0.113.9"),
+        ("2001:db8::1", "203.0.113.9"),
+        ("192.0.2.8", "192.0.2.8"),
+    ],
+)
+async def test_only_a_trusted_proxy_names_the_client(peer: str, client: str) -> None:
+    app = FastAPI()
+    app.add_route("/", lambda request: PlainTextResponse(request.client.host))
+    config = uvicorn_config(app, Settings(trusted_proxies=["192.0.2.7", "2001:db8::/64"]))
+    config.load()
+    transport = httpx.ASGITransport(config.loaded_app, client=(peer, 1))  # in this process; nothing connects
+    async with httpx.AsyncClient(transport=transport, base_url="http://test") as proxy:
+        assert (await proxy.get("/", headers={"X-Forwarded-For": "198.51.100.1, 203.0.113.9"})).text == client
+
+
+@pytest.mark.parametrize("given", ["*", "0.0.0.0/0", "::/0", "proxy.example.com", "192.0.2.7/24", "192.0.2.7:443"])
+def test_a_proxy_is_named_by_its_address(given: str) -> None:
+    with pytest.raises(SettingsError, match="trusted_proxies"):
+        refuse_open_bind(Settings(trusted_proxies=given))

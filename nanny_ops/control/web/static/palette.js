@@ -2,6 +2,8 @@
 
 const dialog = document.getElementById("palette");
 const input = dialog?.querySelector("input"), list = document.getElementById("palette-results");
+// The path of the control plane on its site; empty at the root.
+const PREFIX = new URL("../../..", import.meta.url).pathname.slice(0, -1);
 const ROW_LINK = "tbody th a, a.name";
 let searching = Promise.resolve(), request, current = 0;
 
@@ -37,8 +39,8 @@ async function search() {
   const { signal } = (request = new AbortController()), text = input.value.trim();
   let found = [], failed = false;
   try {
-    const response = await fetch(`/console/search.json?${new URLSearchParams({ q: text })}`, { signal });
-    found = (await response.json()).map((hit) => ({ ...hit, run: () => location.assign(hit.url) }));
+    const response = await fetch(`${PREFIX}/console/search.json?${new URLSearchParams({ q: text })}`, { signal });
+    found = (await response.json()).map((hit) => ({ ...hit, run: () => location.assign(PREFIX + hit.url) }));
   } catch {
     if (signal.aborted) return;
     failed = true;

@@ -8,7 +8,7 @@ export function listen(report) {
     timer = setTimeout(open, delay);
   };
   function open() {
-    source = new EventSource("/console/live");
+    source = new EventSource(new URL("../../live", import.meta.url));
     source.addEventListener("change", (event) => report(JSON.parse(event.data)));
     source.addEventListener("error", () => {
       source.close(); // the browser itself gives up after a status such as 503

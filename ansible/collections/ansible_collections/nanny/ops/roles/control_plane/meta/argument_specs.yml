@@ -50,6 +50,9 @@ argument_specs:
         type: dict
         default: {}
         options:
+          trusted_proxies:
+            description: "Addresses or networks of reverse proxies on other machines, separated by commas."
+            type: str
           rate_limits:
             description: "Enable request limits; off is for benchmarks."
             type: str
@@ -226,6 +229,9 @@ argument_specs:
           oidc_client_id:
             description: "Client ID at that provider; if empty, single sign-on is off."
             type: str
+          oidc_ca_file:
+            description: "File with the CA certificates in PEM for that provider; default: those of the system."
+            type: path
           oidc_trust_email:
             description: "Accept e-mail addresses that the provider does not mark as verified."
             type: bool

@@ -1,0 +1,73 @@
+"""The console below a path, behind nginx and with the settings of docs/install.md."""
+
+import re
+import subprocess
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import httpx
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.browser import PATIENCE, chromium
+from tests.house.tree import ROOT
+from tests.integration.control.conftest import PASSWORD, email, make_server
+from tests.integration.control.test_nginx import PROGRAM, await_answer, configure, free_port
+
+__all__ = ["chromium"]
+BLOCKS = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
+EXAMPLE = tomllib.loads(next(block for block in BLOCKS if "trusted_proxies" in block))
+
+
+@pytest.fixture(params=["/", ""], ids=["the proxy removes the path", "the proxy keeps it"])
+def url(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
+    """Yield the public URL; the control plane listens on loopback only."""
+    assert PROGRAM, "no nginx; ./run setup installs one"
+    port = free_port()
+    public = httpx.URL(EXAMPLE["public_url"]).copy_with(host="127.0.0.1", port=port)
+    settings = EXAMPLE | {"host": "127.0.0.1", "public_url": public}
+    server = make_server(tmp_path / "data", **{f"NANNY_{key.upper()}": str(value) for key, value in settings.items()})
+    server.start()
+    main, site = configure(tmp_path, port, server.port), tmp_path / "site.conf"
+    text = site.read_text().replace("location / {", f"location / {{ return 404; }} location {public.path}/ {{")
+    site.write_text(text.replace("proxy_pass http://nanny_ops", f"proxy_pass http://nanny_ops{request.param}"))
+    proxy = subprocess.Popen([PROGRAM, "-e", tmp_path / "error.log", "-c", main])
+    try:
+        with httpx.Client(base_url=public, verify=False, timeout=20) as client:
+            await_answer(client)
+        yield str(public)
+    finally:
+        proxy.terminate()
+        proxy.wait(20)
+        server.stop()
+
+
+def test_no_link_form_or_script_leaves_the_path(url: str, chromium: Browser) -> None:
+    with chromium.new_context(ignore_https_errors=True) as context:
+        context.set_default_timeout(PATIENCE)
+        context.add_init_script("delete window.SharedWorker")  # a worker would not accept the test's certificate
+        page, asked = context.new_page(), list[str]()
+        context.on("request", lambda request: asked.append(request.url))
+        page.goto(f"{url}/console/tokens")
+        page.get_by_label("E-mail").fill(email("admin"))
+        page.get_by_label("Password").fill(PASSWORD)
+        page.keyboard.press("Enter")
+        expect(page).to_have_url(f"{url}/console/tokens")
+        expect(page.locator("#connection")).to_have_text("Live")
+        with page.expect_response(re.compile("search.json")) as found:
+            page.keyboard.press("Control+k")
+            page.keyboard.type("p")
+        assert found.value.ok
+        for link in page.locator("nav a").evaluate_all("links => links.map((link) => link.href)"):
+            answer = page.goto(link)
+            assert (answer and answer.status) == 200, link
+            asked += page.locator("a[href], form").evaluate_all(
+                "all => all.map(one => new URL(one.getAttribute('href') ?? one.getAttribute('action'), location).href)"
+            )
+        page.goto(f"{url}/")
+        expect(page).to_have_url(f"{url}/console")
+        listed = context.request.get(f"{url}/api/users?limit=1")
+        assert listed.headers["link"].startswith(f"<{httpx.URL(url).path}/api/users?")
+    assert f"{url}/console/live" in asked
+    assert [one for one in asked if not one.startswith(f"{url}/")] == []
