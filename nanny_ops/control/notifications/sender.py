@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from functools import partial
 
+from nanny_ops.control.notifications import webhook_body
 from nanny_ops.control.services import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.machine.run import run
@@ -23,7 +24,9 @@ SECRET_PREFIX = "whsec_"  # noqa: S105  not a secret itself
 DEADLINE, PARALLEL = 25, 4
 _PROCESSES = ThreadPoolExecutor(PARALLEL, thread_name_prefix="apprise")
 #: Hosts whose webhooks take only their own format; Apprise recognizes their https URLs.
-CHAT_ORIGINS = frozenset({"https://hooks.slack.com", "https://discord.com", "https://chat.googleapis.com"})
+CHAT_ORIGINS = frozenset(
+    {"https://hooks.slack.com", "https://discord.com", "https://discordapp.com", "https://chat.googleapis.com"}
+)
 
 
 @dataclass(frozen=True)
@@ -56,7 +59,7 @@ async def send(endpoint: Endpoint, message: Notification, now: datetime) -> None
     if endpoint.type == "apprise":
         await _apprise(endpoint.url, message)
         return
-    body, timestamp = json.dumps(asdict(message)).encode(), str(int(now.timestamp()))
+    body, timestamp = json.dumps(webhook_body.for_url(endpoint.url, message)).encode(), str(int(now.timestamp()))
     signature = hmac.digest(signing_key(endpoint.secret), f"{message.id}.{timestamp}.".encode() + body, "sha256")
     headers = {
         "Content-Type": "application/json",
