@@ -20,7 +20,7 @@ from nanny_ops.protocol.patch_batch import Select
 
 #: The first of these labels that an alert has names its target; ``id`` only in the form of the Proxmox VE exporter.
 LABELS = ("nanny_target", "vmid", "id", "guest", "hostname", "host", "instance", "node")
-EXPORTER_ID = re.compile(r"(?:lxc|qemu|node)/(.+)")
+EXPORTER_ID = re.compile(r"(?:lxc|qemu|node)/(.+)|(?:storage|sdn|network)/([^/]+)/.+")
 PORT = re.compile(r"\[(.+)\]:\d+|([^:]+):\d+")
 #: Number of open investigations of an agent at which alerts start no more, so that an alert storm adds no load.
 MAX_OPEN = 4
@@ -73,7 +73,7 @@ def receive(tx: Tx, person: Person, alert: Alert, targets: Targets, settings: Se
 
 def _target(labels: Mapping[str, str], targets: Targets) -> tuple[str, str]:
     """Return the agent and the target that the labels name. Raises NotFound, Conflict."""
-    name = _target_name(labels)
+    name = _target_name(labels, targets)
     short = name if name[:1].isdigit() else name.partition(".")[0]  # 100.64.0.1 is not guest 100
     found = targets.get(name) or targets.get(short) or []
     if len(found) > 1:
@@ -85,11 +85,16 @@ def _target(labels: Mapping[str, str], targets: Targets) -> tuple[str, str]:
     return found[0].agent.id, found[0].target
 
 
-def _target_name(labels: Mapping[str, str]) -> str:
-    for label in LABELS:
-        value = plain(labels.get(label, ""))[:255].strip().lower()
+def _target_name(labels: Mapping[str, str], targets: Targets) -> str:
+    values = {label: plain(labels.get(label, ""))[:255].strip().lower() for label in LABELS}
+    # An exporter of Proxmox VE reports a whole cluster, and ``instance`` is only where it was scraped.
+    if any(target.guest is None for target in targets.get(values["node"], ())):
+        del values["instance"]
+    for label, value in values.items():
         if exported := EXPORTER_ID.fullmatch(value):
-            return exported[1]
+            return exported[1] or exported[2]
+        if label == "id" and value.startswith("cluster/"):
+            raise NotFound("It is about a whole cluster; name a machine in the label nanny_target.")
         if value and label != "id":
             address = PORT.fullmatch(value)
             return (address[1] or address[2]) if address else value

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from nanny_ops.control.services import alert, order
 from nanny_ops.control.store import agent as agents
 from nanny_ops.protocol.alert import Alert, AlertResult
@@ -22,10 +24,20 @@ def test_labels_name_the_target(site: Site) -> None:
         ({"id": "lxc/100", "instance": "pve1:9221"}, "lxc:100"),
         ({"instance": "WEB1.example.com:9100"}, "lxc:100"),
         ({"nanny_target": "vm1", "vmid": "100"}, "qemu:106"),
-        ({"id": "storage/pve1/local", "instance": "[2001:db8::1]:9100"}, "host"),
+        ({"id": "/system.slice", "node": "rabbit@mq", "instance": "[2001:db8::1]:9100"}, "host"),
     ]
     assert [site.get(fire(site, labels).investigation_id).target for labels, _ in cases] == [case[1] for case in cases]
     assert len(site.orders()) == 3
+
+
+@pytest.mark.parametrize("labels", [{"id": "storage/pve1/local"}, {"id": "sdn/pve1/zone"}, {"node": "pve1"}])
+def test_the_address_of_the_exporter_is_not_what_an_alert_is_about(site: Site, labels: dict[str, str]) -> None:
+    assert site.get(fire(site, {**labels, "instance": "web1:9221"}).investigation_id).target == "host"
+
+
+def test_an_alert_about_a_cluster_selects_no_machine(site: Site) -> None:
+    assert "whole cluster" in fire(site, {"id": "cluster/lab", "instance": "web1:9221"}).reason
+    assert site.orders() == []
 
 
 def test_a_repeated_alert_starts_nothing_but_a_new_one_does(site: Site) -> None:
