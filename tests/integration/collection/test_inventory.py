@@ -9,13 +9,13 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.integration.collection.conftest import Ansible
+from tests.integration.collection.conftest import PATIENCE, Ansible
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 
 GUESTS = 1000
-#: Programs of Ansible start slowly where all cores are busy.
-pytestmark = pytest.mark.timeout(300)
+#: Ansible is slow where all cores are busy; each of a test's programs has its own limit.
+pytestmark = pytest.mark.timeout(4 * PATIENCE)
 
 
 @pytest.fixture(scope="module")

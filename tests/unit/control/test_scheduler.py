@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from prometheus_client import generate_latest
+from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.app import make_state, prepare
@@ -43,13 +44,14 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
 
 
 async def test_a_tick_without_database_is_a_warning_not_a_crash(tmp_path: Path) -> None:
-    state = make_state(Settings(data_dir=with_store(tmp_path)))
-    state.database.start()  # never migrated: the table is not there
-    for job in scheduler.make(
-        scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
-    ).get_jobs():
-        await job.func()
+    state = make_state(Settings(data_dir=tmp_path))
+    state.database.start()  # never migrated: no table is there
+    ticker = scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
+    with capture_logs() as logged:
+        for job in scheduler.make(ticker).get_jobs():
+            await job.func()
     state.database.close()
+    assert ("warning", "tick failed") in {(entry["log_level"], entry["event"]) for entry in logged}
 
 
 async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) -> None:
