@@ -232,6 +232,8 @@ class PackageRow:
     #: ``host`` or ``lxc:<vmid>``.
     target: str
     pending: bool
+    #: Why the last order did not install ``candidate``: a ``why`` of its report, or ``rolled_back``; else empty.
+    left_because: str = ""
     agent_id: str
     hostname: str
     guest_id: str | None

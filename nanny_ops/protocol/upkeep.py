@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
-#: ``unknown``: never checked, not checked recently, or only by an agent that is revoked or offline.
+#: ``unknown``: not checked recently, not completely, or only by an agent that is revoked or offline.
 UpkeepState = Literal["up_to_date", "pending", "unknown"]
 Support = Literal["supported", "ending", "ended", "rolling", "unknown"]
 
@@ -21,7 +21,7 @@ class UpkeepRow:
     agent_id: str | None
     cluster_name: str | None
     state: UpkeepState
-    #: Why it is unknown, or the error of the last check.
+    #: Why it is unknown, the error of the last check, and why security fixes were not installed.
     why: str
     pending: int | None
     security: int | None

@@ -2,12 +2,15 @@
 
 from typing import Annotated
 
-from fastapi import Query
+from fastapi import Query, Response
+from prometheus_client import CONTENT_TYPE_LATEST
 
+from nanny_ops.control.api.exposition import TEXT
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control
 from nanny_ops.control.services import upkeep as service
+from nanny_ops.control.services import upkeep_metrics
 from nanny_ops.protocol.upkeep import Support, UpkeepRow, UpkeepState
 
 router = Router(prefix="/api/upkeep", tags=["upkeep"])
@@ -33,3 +36,13 @@ async def list_upkeep(
         lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
     )
     return paging.of(found, total)
+
+
+@router.get("/metrics", response_class=Response, responses={200: TEXT})
+async def export_upkeep_metrics(person: AsPerson, control: Control) -> Response:
+    """Export the pending updates of hosts and guests for Prometheus. Needs a token with the scope read."""
+    everything, now = service.TargetFilter(), control.clock()
+    text = await control.database.read(
+        lambda tx: upkeep_metrics.exposition(service.page(tx, person, everything, service.MAX_ROWS, 0, now)[0])
+    )
+    return Response(text, media_type=CONTENT_TYPE_LATEST)

@@ -15,6 +15,7 @@ from nanny_ops.control.services import maintenance_member as members
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
 from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services import package
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.control.store import maintenance as store
 from nanny_ops.control.store import patch as patches
@@ -162,7 +163,8 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation
             run.finish_node(node, "failed" if closed else "done", closed)
         case "scan" if node.package_count == 0 and not orders.needs_reboot(run, node):
             node.guests = []
-            run.finish_node(node, "done", "It is up to date.")
+            left = package.describe_left(run.tx, child.agent_id, child.target)
+            run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
         case "scan":
             run.go(node, "check")
         case "evacuate":

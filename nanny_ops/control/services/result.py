@@ -21,7 +21,7 @@ from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
-from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport, Step
+from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport, Step, restored
 from nanny_ops.protocol.redaction import masked
 from nanny_ops.protocol.watch import STEP
 
@@ -169,12 +169,15 @@ def ingest(
     _release_target(tx, ended, metadata, now)
     changes = [_plain(change) for change in metadata.package_list]
     patches.add_changes(tx, ended, changes)
+    report = None
     if metadata.report is not None:
-        patches.add_report(tx, ended, _clean_report(metadata.report, operation))
-    if to is Status.COMPLETED and listed:  # the package list of a failed run is not reliable
-        package.remember(tx, ended, changes, now)
+        body = _clean_report(metadata.report, operation)
+        patches.add_report(tx, ended, body)
+        report = restored(body)
+    package.remember(tx, ended, changes if listed else None, now, report)
     snapshot.remember(tx, ended, metadata.report, now)
-    is_complete = to is Status.COMPLETED and listed and package.covers_all_packages(ended)
+    has_looked = to is Status.COMPLETED or outcome is Outcome.PARTIAL
+    is_complete = has_looked and listed and package.covers_all_packages(ended)
     upkeep.remember(tx, ended, metadata.report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 

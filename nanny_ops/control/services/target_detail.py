@@ -83,7 +83,6 @@ def _detail(
 ) -> TargetDetail:
     target, place = (f"{guest.kind}:{guest.vmid}", TaggedGuest(guest.id, guest.tags)) if guest else ("host", None)
     active = [agent for agent in members if agent.status != "revoked"]
-    system = System(**assessed.kept.body["system"]) if assessed.kept.body.get("system") else None
     exceptions = package_exception.active(tx, person.chosen, micros(now))
     since = guest.created_at if guest else 0  # before that, another guest may have had its VMID
     history = order_history.visible(person, target=target, agents=[agent.id for agent in members], since=since)
@@ -92,8 +91,8 @@ def _detail(
         agent=agent_on(tx, guest) if guest else next(iter(active), None),
         guest=guest,
         upkeep=assessed,
-        system=system,
-        support=end_of_life.get_status(system, now.date()),
+        system=assessed.system,
+        support=end_of_life.get_status(assessed.system, now.date()),
         packages=patch_review.waiting(tx, [agent.id for agent in active], target),
         holds=[row for row in exceptions if members and hold.of([row], members[0], place, target)],
         orders=order_history.page(tx, history, HISTORY)[0],

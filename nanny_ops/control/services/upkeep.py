@@ -1,7 +1,7 @@
 """Patch status of targets: pending updates, required reboots, and end of support.
 
 Every dry run and patch updates it, including scheduled scans. A target that was never scanned, or not recently, is
-unknown and never up to date.
+unknown and never up to date; neither is one on which an order has left a security fix uninstalled.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from nanny_ops.control.services import change, end_of_life
+from nanny_ops.control.services import change, end_of_life, package
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.end_of_life import EndOfLife
 from nanny_ops.control.services.principal import Person
@@ -64,15 +64,16 @@ class _Lookup:
     silent: Collection[str]
     now: datetime
     instant: int
+    #: The version of Proxmox VE, by the ``target`` of the hosts that are nodes.
+    proxmox: Mapping[str, str]
     #: The support status of each distinct system, computed once.
-    _ends: dict[tuple[Any, ...], EndOfLife] = field(default_factory=dict)
+    _ends: dict[System | None, EndOfLife] = field(default_factory=dict)
 
-    def support(self, system: Mapping[str, Any] | None) -> EndOfLife:
+    def support(self, system: System | None) -> EndOfLife:
         """Return until when a system is supported."""
-        key = tuple((system or {}).values())
-        if key not in self._ends:
-            self._ends[key] = end_of_life.get_status(System(**system) if system else None, self.now.date())
-        return self._ends[key]
+        if system not in self._ends:
+            self._ends[system] = end_of_life.get_status(system, self.now.date())
+        return self._ends[system]
 
 
 class Assessment(NamedTuple):
@@ -82,6 +83,19 @@ class Assessment(NamedTuple):
     waits: Pending
     state: UpkeepState
     why: str
+    #: The version of Proxmox VE if the target is a node.
+    proxmox: str | None = None
+
+    @property
+    def system(self) -> System | None:
+        """Return the system whose support counts: Proxmox VE on a node, else what the last check found."""
+        found = System(**self.kept.body["system"]) if self.kept.body.get("system") else None
+        return end_of_life.supported_as(found, self.proxmox, self.kept.body.get("kernel_running", ""))
+
+    @property
+    def left(self) -> str:
+        """Return a sentence on the security fixes that orders have left uninstalled; empty if there are none."""
+        return str(self.kept.body.get("not_installed", "")) if self.waits.count else ""
 
     @property
     def pending(self) -> int | None:
@@ -91,7 +105,9 @@ class Assessment(NamedTuple):
     @property
     def security(self) -> int | None:
         """Return how many of them are security fixes, None where that is not known."""
-        return self.waits.security if self.kept.looked_at is not None and not self.waits.undecided else None
+        if self.kept.looked_at is None or self.waits.undecided:
+            return None
+        return self.waits.security or (None if self.kept.is_inconclusive else 0)
 
     @property
     def brief(self) -> dict[str, Any]:
@@ -105,7 +121,11 @@ def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: date
     before = _before(tx, operation)
     succeeded = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
     problem = "" if succeeded else f"{operation.outcome}: {operation.reason}"[:1000]
-    after = replace(before, tried_at=micros(now), trouble=problem, body={**before.body, **_report_fields(report)})
+    left = package.describe_left(tx, operation.agent_id, operation.target)
+    body = {**before.body, **_report_fields(report), "not_installed": left}
+    after = replace(before, tried_at=micros(now), trouble=problem, body=body)
+    if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
+        after = replace(after, trouble=before.trouble)
     if is_complete:
         after = replace(after, looked_at=micros(now), operation_id=operation.id, agent_id=operation.agent_id)
     store.put(tx, after)
@@ -191,7 +211,9 @@ def _known(
     scanners = {item.id: item for item in read_before}
     scanners |= agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
-    return _Lookup(kept, pending, scanners, silent, now, micros(now))
+    versions = selection.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
+    proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
+    return _Lookup(kept, pending, scanners, silent, now, micros(now), proxmox)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -262,14 +284,14 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
-    return Assessment(kept, waits, state, reason)
+    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]))
 
 
 def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:
     """Return a target as the API shows it."""
     kept, is_host = found.kept, isinstance(target, Agent)
-    system = System(**kept.body["system"]) if kept.body.get("system") else None
-    support = known.support(kept.body.get("system"))
+    system = found.system
+    support = known.support(system)
     return UpkeepRow(
         target="host" if isinstance(target, Agent) else kept.target,
         name=target.hostname if isinstance(target, Agent) else target.name,
@@ -279,7 +301,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         agent_id=target.id if is_host else None,
         cluster_name=clusters.get(target.cluster_pk or ""),
         state=found.state,
-        why=found.why,
+        why=f"{found.left} {found.why}".strip(),
         pending=found.pending,
         security=found.security,
         left=kept.body.get("left"),
@@ -301,13 +323,15 @@ def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str
     age = instant - kept.looked_at
     if age > STALE:
         return "unknown", f"Last scanned {age // DAY} days ago. {kept.trouble}".strip()
-    return "pending" if waits.count else "up_to_date", kept.trouble
+    if waits.count:
+        return "pending", kept.trouble
+    return "unknown" if kept.is_inconclusive else "up_to_date", kept.trouble
 
 
 def _matches(found: Assessment, wanted: TargetFilter, known: _Lookup) -> bool:
     return (
         wanted.state in ("", found.state)
-        and (not wanted.support or wanted.support == known.support(found.kept.body.get("system")).state)
+        and (not wanted.support or wanted.support == known.support(found.system).state)
         and wanted.security in (None, bool(found.security))
         and wanted.restart in (None, bool(found.kept.body.get("reboot_required")))
     )

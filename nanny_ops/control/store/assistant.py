@@ -25,8 +25,8 @@ def package_names(tx: Tx, teams: Collection[str]) -> set[str]:
 def package_rows(
     tx: Tx, teams: Collection[str], targets: Collection[str], names: Collection[str] | None, *, pending: bool
 ) -> Sequence[Any]:
-    """Return agent, target, name, installed version, candidate and security flag; ``names`` None means all."""
-    columns = ("agent_id", "target", "name", "installed", "candidate", "security")
+    """Return agent, target, name, both versions, security flag and why it was left; ``names`` None means all."""
+    columns = ("agent_id", "target", "name", "installed", "candidate", "security", "left_because")
     chosen = packages.c.team_id.in_(teams) & (packages.c.installed != "")
     if pending:
         chosen &= packages.c.installed != packages.c.candidate

@@ -10,6 +10,8 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox_tables import guests
 from nanny_ops.control.store.tables import agents, packages
 
+#: Reasons for which a package manager leaves a package in every run, whatever the order says.
+LEFT_BY_MANAGER = frozenset({"held", "pinned", "phased", "kept_back"})
 _IS_PENDING = (packages.c.installed != packages.c.candidate) & (packages.c.installed != "")
 
 
@@ -26,6 +28,15 @@ class Package:
     security: bool | None
     operation_id: str
     seen_at: int
+    #: Why the last order did not install the candidate, as ``RemainingPackage.why``, or ``rolled_back``.
+    left_because: str = ""
+
+
+def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
+    """Return the packages of a target that have a newer version, also those that are not installed yet, by name."""
+    condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
+    query = select(packages).where(condition & (packages.c.installed != packages.c.candidate))
+    return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
 
 
 def remember(tx: Tx, rows: Collection[Package]) -> None:
@@ -38,20 +49,16 @@ def remember(tx: Tx, rows: Collection[Package]) -> None:
 
 
 def mark_up_to_date(
-    tx: Tx, agent_id: str, target: str, still_pending: Collection[str], operation_id: str, seen_at: int
+    tx: Tx, agent_id: str, target: str, settled: Collection[Package], operation_id: str, seen_at: int
 ) -> None:
-    """Mark all packages of a target except ``still_pending`` as up to date; delete those that were only planned."""
+    """Mark pending packages of a target as up to date; delete those that were only planned."""
     condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
-    pending = select(packages.c.name, packages.c.installed).where(
-        condition & (packages.c.installed != packages.c.candidate)
-    )
-    known = {row.name: row.installed for row in tx.connection.execute(pending) if row.name not in still_pending}
-    drop(tx, agent_id, target, [name for name, installed in known.items() if not installed])
-    done = [name for name, installed in known.items() if installed]
-    for chunk in _chunks(sorted(done)):
+    drop(tx, agent_id, target, [row.name for row in settled if not row.installed])
+    for chunk in _chunks([row.name for row in settled if row.installed]):
         values: dict[str, Any] = {
             "candidate": packages.c.installed,
             "security": None,
+            "left_because": "",
             "operation_id": operation_id,
             "seen_at": seen_at,
         }
@@ -104,6 +111,7 @@ class PackageOnTarget(NamedTuple):
     agent_id: str
     operation_id: str
     seen_at: int
+    left_because: str
     hostname: str
     last_seen: int | None
     status: str
@@ -137,6 +145,7 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
         chosen &= _IS_PENDING if wanted.pending else ~_IS_PENDING
     query = _on_machines(
         *(packages.c[column] for column in columns),
+        packages.c.left_because,
         agents.c.hostname,
         agents.c.last_seen,
         agents.c.status,

@@ -5,18 +5,20 @@ from collections.abc import Collection
 from sqlalchemy import ColumnElement, func, or_, select
 
 from nanny_ops.control.store.database import Tx
+from nanny_ops.control.store.package import LEFT_BY_MANAGER
 from nanny_ops.control.store.tables import agents, packages
 from nanny_ops.control.store.upkeep import target_key
 from nanny_ops.protocol.rollout import PlannedPackage
 
 
 def pending(tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = ()) -> dict[str, list[PlannedPackage]]:
-    """Return the pending packages of a scope by target, as in ``Upkeep``.
+    """Return the packages that a patch would install, for a scope by target, as in ``Upkeep``.
 
     With ``prefixes``, only packages whose name begins with one of them; SQLite ignores their case.
     """
     names = ("agent_id", "target", "name", "installed", "candidate", "security")
     query = select(*(packages.c[name] for name in names)).where(_is_pending(team_id, scope))
+    query = query.where(packages.c.left_because.not_in(LEFT_BY_MANAGER))
     if prefixes:
         query = query.where(or_(*(packages.c.name.startswith(prefix, autoescape=True) for prefix in prefixes)))
     found: dict[str, list[PlannedPackage]] = {}

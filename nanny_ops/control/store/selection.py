@@ -75,6 +75,13 @@ def node_addresses(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]
     return {(row.scope, row.name): row.ip for row in tx.connection.execute(columns)}
 
 
+def proxmox_versions(tx: Tx, teams: Collection[str]) -> dict[str, str]:
+    """Return the version of Proxmox VE, as it was reported, for each agent that runs on a node."""
+    same = (nodes.c.scope == reporters.c.scope) & (nodes.c.name == reporters.c.node)
+    query = select(reporters.c.agent_id, nodes.c.pve_version).join(nodes, same).where(reporters.c.team_id.in_(teams))
+    return {row.agent_id: row.pve_version for row in tx.connection.execute(query)}
+
+
 def listed_guests(tx: Tx, teams: Collection[str]) -> list[ListedGuest]:
     """Return the teams' guests by VMID, without templates."""
     chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None) & guests.c.template.is_not(True)
@@ -139,10 +146,11 @@ def get_guests(tx: Tx, places: Collection[tuple[str, int]]) -> dict[tuple[str, i
 def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
     """Return the number of pending updates by scope and target, named as in ``Upkeep``; unknown targets are omitted.
 
-    A target is known if a patch order has scanned it, unless its agent was revoked since.
+    A target is known if a patch order has scanned it, unless its agent was revoked or a run has failed since.
     """
     scanned = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
     trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")
+    trusted &= ~or_(*(upkeep.c.trouble.startswith(start, autoescape=True) for start in packages.INCONCLUSIVE))
     found = {(row.scope, row.target): NONE for row in tx.connection.execute(scanned.where(trusted))}
     return found | packages.pending(tx, teams)
 

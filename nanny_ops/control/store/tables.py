@@ -343,6 +343,7 @@ packages = Table(
     Column("security", Boolean),
     Column("operation_id", Id, ForeignKey("operations.id"), nullable=False, index=True),
     Column("seen_at", Instant, nullable=False),
+    Column("left_because", String(64), nullable=False, server_default=""),
     Index("ix_packages_team_id_name", "team_id", "name"),
     partial_index(
         "ix_packages_waiting", "team_id", "target", "agent_id", "installed", "security", where="installed != candidate"

@@ -13,6 +13,19 @@ from nanny_ops.control.store.tables import agents, operations, packages
 
 #: Maximum targets that a query names; beyond that whole clusters are read.
 MAX_KEYS_PER_QUERY = 1_000
+#: Beginnings of ``trouble`` after a run that may have seen updates and did not report them all.
+INCONCLUSIVE = tuple(
+    f"{outcome}:"
+    for outcome in (
+        "partial",
+        "quarantined",
+        "script_failed",
+        "timed_out",
+        "bad_output",
+        "disk_full",
+        "rollback_failed",
+    )
+)
 #: Built once, since each result uses them.
 _OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
 _FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)
@@ -38,6 +51,11 @@ class Upkeep:
     trouble: str = ""
     #: The last report; keys of PatchReport.
     body: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """Return whether more updates may be pending than are known, because a run failed since the last check."""
+        return self.trouble.startswith(INCONCLUSIVE)
 
 
 @dataclass

@@ -89,5 +89,5 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart.Period = "") -
 async def download_updates(visit: AsVisit, guest_id: str) -> Response:
     """Download the pending updates of a guest."""
     target = await visit.control.database.read(lambda tx: target_detail.of_guest(tx, visit.person, guest_id, visit.now))
-    rows = [(row.name, row.installed, row.candidate, row.security) for row in target.packages]
-    return csv_file("updates", ("package", "installed", "available", "security"), rows)
+    rows = [(row.name, row.installed, row.candidate, row.security, row.left_because) for row in target.packages]
+    return csv_file("updates", ("package", "installed", "available", "security", "left_because"), rows)

@@ -25,13 +25,13 @@ from nanny_ops.control.assistant.tool import (
 )
 from nanny_ops.control.services import end_of_life as support
 from nanny_ops.control.services import hold
+from nanny_ops.control.services.package import describe_reason
 from nanny_ops.control.store import assistant as store
 from nanny_ops.control.store import package_exception
 from nanny_ops.control.store.package_exception import TaggedGuest
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_order import Hold
-from nanny_ops.protocol.patch_report import System
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
 #: The packages of software whose name they do not all contain.
@@ -63,6 +63,7 @@ class Package(NamedTuple):
     installed: str
     candidate: str
     security: bool | None
+    left_because: str
 
 
 class UpdateCheck(Check):
@@ -175,9 +176,10 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
     """List hosts and guests whose operating system gets no security fixes any more, or soon will not."""
     verdicts: list[Verdict] = []
     for target in args.machines(view):
-        system = view.upkeep[target].kept.body.get("system") if target in view.upkeep else None
-        end = support.get_status(System(**system) if system else None, view.now.date())
-        values = {"system": system_of(view, target), "support": end.state, "until": end.day}
+        system = view.upkeep[target].system if target in view.upkeep else None
+        end = support.get_status(system, view.now.date())
+        name = f"{system.id} {system.version}".strip() if system else system_of(view, target)
+        values = {"system": name, "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))
     yes, no = "run a release at or near its end of life", "run a supported release"
     return tally(verdicts, args, yes, no, "the release is not known", UPKEEP)
@@ -190,7 +192,8 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
         found = {target: [item for item in packages if item.security] for target, packages in found.items()}
     verdicts: list[Verdict] = []
     for target, packages in sorted(found.items(), key=lambda pair: -len(pair[1])):
-        known = packages or (is_scanned(view, target) and not (security and target in unmarked))
+        is_sure = is_scanned(view, target) and not view.upkeep[target].kept.is_inconclusive
+        known = packages or (is_sure and not (security and target in unmarked))
         verdicts.append((target, bool(packages) if known else None, _target_row(view, target, packages, args)))
     subject = f"pending {'security ' if security else ''}updates" + (
         f" of {join_first(args.packages)}" if args.packages else ""
@@ -209,7 +212,14 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
         return result
     if len(found) == 1:
         result = replace(result, rows=[_package_row(package) for packages in found.values() for package in packages])
-    return extend(result, f"Updates found: {total}.", updates=total)
+    left = [
+        f"{target.name}: {view.upkeep[target].left}" for target in found if found[target] and _has_left(view, target)
+    ]
+    return extend(result, " ".join([f"Updates found: {total}.", *left[:3]]), updates=total)
+
+
+def _has_left(view: FleetView, target: Target) -> bool:
+    return target in view.upkeep and bool(view.upkeep[target].left)
 
 
 def _target_row(view: FleetView, target: Target, packages: Sequence[Package], args: UpdateCheck) -> dict[str, Any]:
@@ -220,6 +230,7 @@ def _target_row(view: FleetView, target: Target, packages: Sequence[Package], ar
         "security": sum(bool(package.security) for package in packages),
         "packages": join_first(names, 3),
         "dry_run": minute((looked_at or 0) / 1e6),
+        **({"left": view.upkeep[target].left} if packages and _has_left(view, target) else {}),
     }
 
 
@@ -230,6 +241,7 @@ def _package_row(package: Package) -> dict[str, Any]:
         "installed": package.installed,
         "available": available,
         "security": package.security,
+        **({"left": describe_reason(package.left_because)} if package.left_because else {}),
     }
 
 

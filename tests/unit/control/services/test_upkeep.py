@@ -51,8 +51,7 @@ class Results:
 
         def write(tx: Tx) -> None:
             operations.add(tx, done)
-            if good:
-                package.remember(tx, done, changes, self.now)
+            package.remember(tx, done, changes, self.now, report)
             service.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
 
         self.database.write_now(write)

@@ -21,7 +21,7 @@ def test_every_kind_of_guest_has_a_page(console: TestClient) -> None:
 def test_security_updates_come_first_and_formulas_stay_text(console: TestClient, fleet: TestClient) -> None:
     Reporter(fleet).finish(place_patch(fleet), "=1+1", "zlib")
     lines = console.get("/console/guests/guest-100/updates.csv").text.splitlines()
-    assert lines[1:] == ["zlib,1,2,True", "'=1+1,1,2,False"]
+    assert lines[1:] == ["zlib,1,2,True,", "'=1+1,1,2,False,"]
 
 
 def test_the_next_page_keeps_the_filter(console: TestClient) -> None:
