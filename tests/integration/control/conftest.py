@@ -51,12 +51,14 @@ class Server:
     port: int = 0
     #: Start the installed program even where a fork would do.
     installed: bool = False
+    #: What to trust, if ``env`` gives it a certificate.
+    authorities: ssl.SSLContext | None = None
     _process: forked_program.Process | None = None
 
     @property
     def url(self) -> str:
         """The address to talk to."""
-        return f"http://127.0.0.1:{self.port}"
+        return f"{'https' if self.authorities else 'http'}://127.0.0.1:{self.port}"
 
     @property
     def log_file(self) -> Path:
@@ -125,7 +127,8 @@ class Server:
             return False
         self.port = int(found.group(1))
         with contextlib.suppress(httpx.TransportError):
-            return httpx.get(f"{self.url}/health", timeout=5, verify=NO_AUTHORITIES).status_code == 200
+            trusted = self.authorities or NO_AUTHORITIES
+            return httpx.get(f"{self.url}/health", timeout=5, verify=trusted).status_code == 200
         return False
 
 

@@ -1,0 +1,120 @@
+"""The configuration in the docs, run by Prometheus and Alertmanager against the certificate of getting-started."""
+
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from tests.house.tree import ROOT
+from tests.integration.control.conftest import enrol_by, make_server, sign_in
+from tests.integration.control.guide import CLUSTER, LXC
+from tests.processes import TIME_LIMIT
+
+pytestmark = pytest.mark.skipif(
+    not (shutil.which("prometheus") and shutil.which("prometheus-alertmanager")),
+    reason="the packages prometheus and prometheus-alertmanager are missing",
+)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Stands for /etc: it has the certificate, and the copies and tokens that the docs ask for."""
+    return tmp_path_factory.mktemp("etc")
+
+
+@pytest.fixture(scope="module")
+def plane(folder: Path) -> Iterator[httpx.Client]:
+    """An admin's client of a control plane that speaks only TLS, and has the container 100."""
+    server, tls = make_server(folder / "data"), folder / "tls"
+    make = ["certificate", "make", "--name", "127.0.0.1", "--directory", tls, "--group", folder.group()]
+    subprocess.run([Path(sys.executable).with_name("nanny-ops"), *make], check=True, timeout=TIME_LIMIT)
+    server.start()
+    try:
+        with sign_in(server, "admin") as admin:
+            agent = enrol_by(server, admin, "pve1", platform="debian", platform_family="debian")
+            with agent.client:
+                cluster = {**CLUSTER, "cluster_name": "labcluster"}
+                agent.client.post("/api/proxmox/cluster", json=cluster).raise_for_status()
+                agent.client.post("/api/proxmox/lxc", json={**LXC, "vmid": 100}).raise_for_status()
+            for program, scope in (("prometheus", "read"), ("alertmanager", "patch")):
+                token = admin.post("/api/tokens", json={"name": program, "scopes": [scope]}).json()["token"]
+                (folder / program).mkdir()
+                (folder / program / "nanny-token").write_text(token + "\n")
+                shutil.copy(tls / "ca.pem", folder / program / "nanny-ca.pem")
+        server.stop()
+        server.env |= {"NANNY_TLS_CERT": str(tls / "cert.pem"), "NANNY_TLS_KEY": str(tls / "key.pem")}
+        server.authorities = ssl.create_default_context(cafile=tls / "ca.pem")
+        server.start()
+        with httpx.Client(base_url=server.url, headers=admin.headers, verify=server.authorities, timeout=60) as client:
+            yield client
+    finally:
+        server.stop()
+
+
+def documented(page: str, folder: Path, plane: httpx.Client) -> str:
+    """Return the YAML of a page, with this test's address and folder."""
+    (block,) = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
+    return block.replace("ops.example.com:8443", plane.base_url.netloc.decode()).replace("/etc/", f"{folder}/")
+
+
+@contextmanager
+def running(program: str, configuration: Path, *options: str) -> Iterator[httpx.Client]:
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    argv = [program, f"--config.file={configuration}", f"--web.listen-address={address}", *options]
+    with subprocess.Popen(argv) as process, httpx.Client(base_url=f"http://{address}", timeout=60) as client:
+        try:
+            until(lambda: process.poll() is not None or client.get("/-/ready").is_success)
+            assert process.poll() is None, "it has refused the configuration"
+            yield client
+        finally:
+            process.kill()
+
+
+def until(look: Callable[[], Any]) -> Any:
+    deadline = time.monotonic() + TIME_LIMIT
+    while time.monotonic() < deadline:
+        with suppress(httpx.TransportError):
+            if found := look():
+                return found
+        time.sleep(0.2)
+    pytest.fail("It did not happen in time.")
+
+
+@pytest.mark.parametrize(("page", "jobs"), [("fleet.md", 2), ("monitoring.md", 1)])
+def test_prometheus_scrapes_each_job_over_tls(page: str, jobs: int, folder: Path, plane: httpx.Client) -> None:
+    file = folder / "prometheus" / f"{page}.yml"
+    shutil.copy(ROOT / "packaging/monitoring/alerts.yml", file.parent)
+    # The first scrape comes at a random time within the interval, which also limits its duration.
+    often = re.sub(r" *scrape_interval: .*\n", "", documented(page, folder, plane))
+    file.write_text(f"global: {{scrape_interval: 3s}}\n{often}")
+
+    def scraped() -> list[dict[str, Any]]:
+        targets = prometheus.get("/api/v1/targets").json()["data"]["activeTargets"]
+        has_answer = (item["health"] != "unknown" and "deadline" not in item["lastError"] for item in targets)
+        return targets if all(has_answer) else []
+
+    with running("prometheus", file, f"--storage.tsdb.path={folder / page}") as prometheus:
+        found = [(item["scrapeUrl"].partition(":")[0], item["health"], item["lastError"]) for item in until(scraped)]
+    assert found == [("https", "up", "")] * jobs
+
+
+def test_an_alert_of_alertmanager_starts_an_investigation(folder: Path, plane: httpx.Client) -> None:
+    file = folder / "alertmanager" / "alertmanager.yml"
+    file.write_text(f"route: {{receiver: nanny-ops, group_wait: 0s}}\n{documented('investigations.md', folder, plane)}")
+    labels = {"alertname": "StorageFull", "id": "storage/pve1/local", "instance": "exporter:9221"}
+    alone = ("--cluster.listen-address=", f"--storage.path={folder / 'alerts'}")
+    with running("prometheus-alertmanager", file, *alone) as alertmanager:
+        alertmanager.post("/api/v2/alerts", json=[{"labels": labels}]).raise_for_status()
+        (started,) = until(lambda: plane.get("/api/orders", params={"kind": "investigation"}).json()["items"])
+    assert started["target"] == "host"
