@@ -1,6 +1,5 @@
 """``nanny-ops snapshot``: snapshots and backups that orders made, and the removal of old ones."""
 
-import re
 from dataclasses import asdict, replace
 from typing import Annotated, Any, get_args
 
@@ -10,6 +9,7 @@ from nanny_ops.cli import proxmox
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
 from nanny_ops.cli.credential import connect
+from nanny_ops.cli.duration import duration
 from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import UUID
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
@@ -36,12 +36,10 @@ REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "sta
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 #: Reasons for which a snapshot stays although it should go.
 OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown"})
-HOURS = {"h": 1, "d": 24, "w": 168}
-_AGE = re.compile(r"(\d{1,6})([hdw]?)")
 Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only for this guest: number, name or id.")]
 InAgent = Annotated[str, typer.Option("--agent", "--host", help="Only for this agent: id or host name.")]
 InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
-Older = Annotated[str, typer.Option("--older-than", help="Only older than this: 48h, 7d, 2w; a plain number is hours.")]
+Older = Annotated[int | None, duration("Only older than this.", "--older-than", unit="h")]
 
 
 @app.command("list")
@@ -51,16 +49,15 @@ def list_snapshots(
     cluster: InCluster = "",
     state: Annotated[str, choice(get_args(SnapshotState), "Only in this state")] = "",
     kind: Annotated[str, choice(get_args(SnapshotKind), "Only this kind")] = "",
-    older_than: Older = "",
+    older_than: Older = None,
     past: Annotated[bool, typer.Option("--all", help="Include removed ones.")] = False,
     as_json: AsJson = False,
     limit: Limit = 500,
 ) -> None:
     """List snapshots and backups of nanny-ops, newest first; ? means that its existence is unknown."""
-    older = hours(older_than)
     with connect() as client:
         filters = {**_where(client, guest, agent, cluster), "state": state, "kind": kind}
-        filters |= {"older_than_hours": "" if older is None else str(older), "past": "true" if past else ""}
+        filters |= {"older_than_hours": "" if older_than is None else str(older_than), "past": "true" if past else ""}
         found = client.snapshots(limit, **filters)
     show([asdict(snapshot) if as_json else _row(snapshot) for snapshot in found], COLUMNS, as_json=as_json)
 
@@ -80,7 +77,7 @@ def prune(
     guest: Guest = "",
     agent: InAgent = "",
     cluster: InCluster = "",
-    older_than: Older = "",
+    older_than: Older = None,
     keep: Annotated[int | None, typer.Option(min=0, help="Newest snapshots to keep per guest.")] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list what would be removed.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless all are removed.")] = False,
@@ -90,7 +87,7 @@ def prune(
     if dry_run and watch:
         raise SettingsError("With --dry-run nothing is ordered that could be watched.")
     with connect() as client:
-        body: dict[str, Any] = {"older_than_hours": hours(older_than), "keep": keep, "dry": dry_run}
+        body: dict[str, Any] = {"older_than_hours": older_than, "keep": keep, "dry": dry_run}
         where = _where(client, guest, agent, cluster)
         response = client.prune({**{name: value for name, value in where.items() if value}, **body})
         if watch:
@@ -104,16 +101,6 @@ def prune(
     refused = any(snapshot.why in OBSTACLES for snapshot in response.spared)
     if watch and (refused or any(order.outcome not in GOOD for order in response.orders)):
         raise typer.Exit(1)
-
-
-def hours(text: str) -> int | None:
-    """Read an age such as ``48h``, ``7d`` or ``2w`` as hours; nothing where there is none. Raises SettingsError."""
-    if not text:
-        return None
-    found = _AGE.fullmatch(text.strip())
-    if found is None:
-        raise SettingsError(f"'{text}' is not an age; write 48h, 7d or 2w.")
-    return int(found[1]) * HOURS[found[2] or "h"]
 
 
 def summary(row: SnapshotRow) -> dict[str, Any]:

@@ -28,7 +28,9 @@ DETAILS, BLACKOUTS = "Details", "Blackouts"
 class Options:
     """The options that define a window; None where one is not given."""
 
-    cron: Annotated[str | None, typer.Option(help="Start times as a cron line: '0 2 * * sat', '@weekly'.")] = None
+    cron: Annotated[
+        str | None, typer.Option(help="Start times, as in cron or Proxmox VE: '0 2 * * sat', 'sat 02:00'.")
+    ] = None
     rrule: Annotated[str | None, typer.Option(help="Start times as an RRULE: 'FREQ=MONTHLY;BYDAY=2SA;BYHOUR=2'.")] = (
         None
     )
@@ -37,7 +39,7 @@ class Options:
         None
     )
     summary: Annotated[
-        str | None, typer.Option(help="Only events whose summary contains this.", rich_help_panel=DETAILS)
+        str | None, typer.Option(help="Only events with these words in their title.", rich_help_panel=DETAILS)
     ] = None
     duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.", metavar="DURATION")] = None
     time_zone: Annotated[str | None, typer.Option("--time-zone", "--timezone", help="IANA name; UTC by default.")] = (

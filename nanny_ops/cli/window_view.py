@@ -54,24 +54,27 @@ def show_window(window: Window, *, as_json: bool) -> None:
         "description": window.description,
     }
     show_one(asdict(window) if as_json else to_row(window) | more, as_json=as_json)
-    for warning in window.warnings:
-        print(printable(warning), file=sys.stderr)
+    _warn(window.warnings)
 
 
 def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
-    """Print occurrences in local time and UTC."""
+    """Print occurrences in local time and UTC, and the warnings on stderr."""
     if as_json:
         show_one(asdict(preview), as_json=True)
+        _warn(preview.warnings)
         return
     rows = [
         {
             "local": period(item),
             "utc": between(item.start, item.end),
+            "event": item.event,
             "note": f"Suppressed. {item.reason}" if item.suppressed else item.note,
         }
         for item in preview.occurrences
     ]
-    show(rows, {preview.time_zone: "local", "UTC": "utc", "note": "note"}, as_json=False)
+    event = {"event": "event"} if any(item.event for item in preview.occurrences) else {}
+    show(rows, {preview.time_zone: "local", "UTC": "utc", **event, "note": "note"}, as_json=False)
+    _warn(preview.warnings)
 
 
 def period(occurrence: Occurrence | None) -> str:
@@ -84,6 +87,11 @@ def between(start: str, end: str) -> str:
     first, last = datetime.fromisoformat(start), datetime.fromisoformat(end)
     days = (last.date() - first.date()).days
     return f"{first:%a %Y-%m-%d %H:%M}-{last:%H:%M}" + (f"{days:+}d" if days else "")
+
+
+def _warn(warnings: Sequence[str]) -> None:
+    for warning in warnings:
+        print(f"Warning: {printable(warning)}", file=sys.stderr)
 
 
 def _calendar(source: CalendarSource) -> str:

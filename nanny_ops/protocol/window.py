@@ -22,7 +22,8 @@ class CalendarSource:
 
     url: Annotated[str, MaxLen(2048)] = ""
     content: Annotated[str, MaxLen(MAX_CALENDAR)] = ""
-    #: Only events whose summary contains this text, in any case.
+    #: Only events with these words in their summary, in any case; ``*`` is the rest of a word. For a blackout, a part
+    #: of a word is enough.
     summary: Annotated[str, MaxLen(255)] = ""
     #: SHA-256 of the URL or content as it was sent.
     digest: Annotated[str, MaxLen(64)] = ""
@@ -53,7 +54,7 @@ class WindowRequest:
 
     name: Name
     description: Description = ""
-    #: Five fields, or a form such as ``@weekly``.
+    #: Five fields, a form such as ``@weekly``, or a schedule as in Proxmox VE: ``sat 02:00``.
     cron: Annotated[str, MaxLen(255)] = ""
     #: A recurrence rule of RFC 5545, optionally after a ``DTSTART``.
     rrule: Annotated[str, MaxLen(512)] = ""
@@ -82,6 +83,8 @@ class Occurrence:
     reason: str = ""
     #: How a change of the clock affects it.
     note: str = ""
+    #: The title of the calendar's event that opens it.
+    event: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -91,7 +94,7 @@ class Window(WindowRequest):
     id: str
     current: Occurrence | None
     next: Occurrence | None
-    #: Calendars that could not be read again.
+    #: Calendars that could not be read again, and occurrences that are probably not what was meant.
     warnings: list[str]
     created_by: str
     created_at: str
@@ -104,3 +107,5 @@ class WindowPreview:
 
     time_zone: str
     occurrences: list[Occurrence]
+    #: As in ``Window``.
+    warnings: list[str] = field(default_factory=list)

@@ -1,6 +1,5 @@
 """Windows: create, list, change, delete and preview them."""
 
-import asyncio
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
@@ -11,10 +10,10 @@ from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import occurrence, window_calendar
 from nanny_ops.control.services import window as service
+from nanny_ops.control.services.computation import compute
 from nanny_ops.control.services.occurrence import Occurrences
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import window as store
-from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
 router = Router(prefix="/api/windows", tags=["schedules"])
@@ -67,34 +66,32 @@ async def create_window(body: Definition, person: AsPerson, control: Control, re
 @router.post("/preview", responses=REFUSED)
 async def preview_new_window(body: Definition, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Check a window without storing it, and show its next occurrences; needs the role operator."""
-    return await asyncio.to_thread(service.preview, await _read(control, person, body), control.clock(), count)
+    found = await _read(control, person, body)
+    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
 
 
 @router.get("")
 async def list_windows(person: AsPerson, control: Control, paging: Paging, name: Named = "") -> Listed[Window]:
     """List windows by name."""
     found, total = await control.database.read(
-        lambda tx: service.page(tx, person, paging.limit, paging.offset, name, control.clock())
+        lambda tx: service.load_page(tx, person, paging.limit, paging.offset, name)
     )
-    return paging.of(found, total)
+    shown = await compute(person.id, lambda: [service.to_response(*loaded, control.clock()) for loaded in found])
+    return paging.of(shown, total)
 
 
 @router.get("/{window_id}", responses=MISSING)
 async def get_window(window_id: Key, person: AsPerson, control: Control) -> Window:
     """Show a window with its open and its next occurrence."""
-    return await control.database.read(
-        lambda tx: service.to_response(tx, service.visible(tx, person, window_id), control.clock())
-    )
+    loaded = await control.database.read(lambda tx: service.load(tx, person, window_id))
+    return await compute(person.id, lambda: service.to_response(*loaded, control.clock()))
 
 
 @router.get("/{window_id}/preview", responses=MISSING)
 async def preview_window(window_id: Key, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Show the next occurrences in local time and UTC, with the reason for each that is suppressed."""
-
-    def preview(tx: Tx) -> WindowPreview:
-        return service.preview(occurrence.load(tx, service.visible(tx, person, window_id).id), control.clock(), count)
-
-    return await control.database.read(preview)
+    _, found = await control.database.read(lambda tx: service.load(tx, person, window_id))
+    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
 
 
 @router.put("/{window_id}", responses=REFUSED)
@@ -122,7 +119,7 @@ async def _read(control: State, person: Person, body: WindowRequest, key: str = 
         )
     else:
         person.team_for("operator", "patch", body.team_id)
-    await asyncio.to_thread(occurrence.check, body, now)
+    await compute(person.id, lambda: occurrence.check(body, now))
     found = Occurrences(*await window_calendar.read_all(body, stored, now))
-    await asyncio.to_thread(occurrence.check_opens, found, now)
+    await compute(person.id, lambda: occurrence.check_opens(found, now))
     return found

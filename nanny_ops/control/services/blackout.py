@@ -43,7 +43,9 @@ def find(
     since, until = micros(start), micros(end)
     for calendar in calendars:
         for begins, ends, summary in () if calendar.position == START else calendar.events:
-            if begins < until and since < max(ends, begins + 1):
+            if begins >= until:  # they are in order
+                break
+            if since < max(ends, begins + 1):
                 return Blackout(f"Blackout in a calendar: {summary or 'an event'}.", from_micros(ends))
         if until > calendar.known_until:
             return Blackout(f"A calendar is unknown after {from_micros(calendar.known_until):%F}.", FOREVER)

@@ -9,6 +9,8 @@ from nanny_ops.errors import ValidationFailed
 
 #: The years of accepted times; far from the ends of ``datetime``, so that no sum overflows.
 FIRST_YEAR, LAST_YEAR = 1970, 2299
+#: By the numbers of ``date.weekday``.
+WEEKDAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _SECOND = timedelta(seconds=1)
 
 

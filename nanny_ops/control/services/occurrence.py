@@ -3,14 +3,16 @@
 import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime, time, timedelta
 from itertools import chain, takewhile
 from typing import Protocol
+from zoneinfo import ZoneInfo
 
 import msgspec
 
 from nanny_ops.control.services import blackout, local_time
 from nanny_ops.control.services.blackout import Blackout
+from nanny_ops.control.services.calendar_event_rule import CalendarEventRule, is_calendar_event
 from nanny_ops.control.store import window as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.window import START, Calendar
@@ -34,6 +36,12 @@ class StartRule(Protocol):
     def check(self) -> None:
         """Raise ValidationFailed for a rule that is invalid or never fires."""
 
+    def only_at(self, moment: time) -> str:
+        """Return the rule for the same days with this time alone."""
+
+    def doubt(self, wall: datetime) -> str:
+        """Return a warning about a trap of its syntax that the starts after a time show, else an empty text."""
+
 
 @dataclass(frozen=True)
 class Span:
@@ -43,6 +51,8 @@ class Span:
     end: datetime
     blackout: Blackout | None = None
     note: str = ""
+    #: The title of the calendar's event that opens it.
+    event: str = ""
 
 
 class Occurrences:
@@ -56,7 +66,7 @@ class Occurrences:
         share = int.from_bytes(hashlib.sha256(window.name.encode()).digest()[:8])
         self._delay = timedelta(seconds=share % (window.jitter_seconds + 1))
         self._duration = timedelta(seconds=window.duration_seconds)
-        self._rule = self._parse_rule()
+        self._rule = parse_rule(window.cron, window.rrule, self.zone.key)
 
     def check(self, now: datetime) -> None:
         """Raise ValidationFailed for an invalid start rule or blackout."""
@@ -67,13 +77,13 @@ class Occurrences:
     def after(self, instant: datetime) -> Iterator[Span]:
         """Yield the occurrences that start after an instant, in order, also suppressed ones."""
         last, horizon = instant, instant + HORIZON
-        for nominal, end, note in self._starts(instant - self._delay):
+        for nominal, end, note, event in self._starts(instant - self._delay):
             start = nominal + self._delay
             if start > horizon:
                 return
             if last < start < end:  # several times in a skipped hour have the same start
                 last = start
-                yield Span(start, end, self.find_blackout(start, end), note)
+                yield Span(start, end, self.find_blackout(start, end), note, event)
 
     def allowed_after(self, instant: datetime) -> Iterator[Span]:
         """Yield the same without suppressed ones."""
@@ -87,8 +97,8 @@ class Occurrences:
     def current(self, now: datetime, *, suppressed: bool = False) -> Span | None:
         """Return the open occurrence, of several the last to start; with ``suppressed`` also one in a blackout."""
         longest = self._duration or timedelta(seconds=MAX_DURATION)
-        # A short look back first, since a long window of a frequent rule has thousands of open occurrences.
-        for lookbacks in sorted({min(longest, timedelta(minutes=5)), longest}):
+        # Short looks back first, since a long window of a frequent rule has thousands of open occurrences.
+        for lookbacks in sorted({min(longest, timedelta(minutes=minutes)) for minutes in (5, 120, 2880)} | {longest}):
             spans = self.after(now - lookbacks) if suppressed else self.allowed_after(now - lookbacks)
             if found := [span for span in takewhile(lambda span: span.start <= now, spans) if now < span.end]:
                 return found[-1]
@@ -127,36 +137,41 @@ class Occurrences:
             suppressed=span.blackout is not None,
             reason=span.blackout.reason if span.blackout else "",
             note=span.note,
+            event=span.event,
         )
 
-    def _starts(self, since: datetime) -> Iterator[tuple[datetime, datetime, str]]:
+    def _starts(self, since: datetime) -> Iterator[tuple[datetime, datetime, str, str]]:
         if self._rule is not None:
             for wall in self._rule.after(local_time.to_wall(since, self.zone)):
                 start = local_time.to_instant(wall, self.zone)
-                yield start, start + self._duration, local_time.describe_change(wall, self.zone)
+                yield start, start + self._duration, local_time.describe_change(wall, self.zone), ""
         elif self.window.at:
             start = local_time.parse_time(self.window.at, self.zone, "at")
-            yield start, start + self._duration, ""
+            yield start, start + self._duration, "", ""
         earliest = int(since.timestamp()) * 1_000_000
-        for begins, ends, _ in self._events:
+        for begins, ends, title in self._events:
             if begins >= earliest:
                 start, length = (
                     from_micros(begins),
                     timedelta(microseconds=min(ends - begins, MAX_DURATION * 1_000_000)),
                 )
-                yield start, start + (self._duration or length), ""
+                yield start, start + (self._duration or length), "", title
 
-    def _parse_rule(self) -> StartRule | None:
-        # Each library is loaded with the first window that needs it.
-        if self.window.cron:
-            from nanny_ops.control.services.cron_rule import CronRule
 
-            return CronRule(self.window.cron)
-        if self.window.rrule:
-            from nanny_ops.control.services.recurrence_rule import RecurrenceRule
+def parse_rule(cron: str, rrule: str, zone: str) -> StartRule | None:
+    """Return the start rule of a window that repeats by one. Raises ValidationFailed."""
+    # Each library is loaded with the first window that needs it.
+    if cron and is_calendar_event(cron):
+        return CalendarEventRule(cron, ZoneInfo(zone))
+    if cron:
+        from nanny_ops.control.services.cron_rule import CronRule
 
-            return RecurrenceRule(self.window.rrule, self.zone)
-        return None
+        return CronRule(cron)
+    if rrule:
+        from nanny_ops.control.services.recurrence_rule import RecurrenceRule
+
+        return RecurrenceRule(rrule, ZoneInfo(zone))
+    return None
 
 
 def load(tx: Tx, window_id: str) -> Occurrences:
@@ -203,4 +218,5 @@ def check_opens(occurrences: Occurrences, now: datetime) -> None:
         "calendar": "add an event in the next three years, check the summary, or give events without an end a duration",
         "rrule": "move DTSTART or UNTIL, or raise COUNT",
     }.get(rule, "name a time in the next 30 years")
-    raise ValidationFailed(f"{rule}: the window never opens from now on; {advice}.", field=rule)
+    notes = "".join(f" {calendar.note}" for calendar in occurrences.calendars if calendar.note)
+    raise ValidationFailed(f"{rule}: the window never opens from now on; {advice}.{notes}", field=rule)

@@ -1,9 +1,10 @@
 """Start rules in the RRULE syntax of RFC 5545, on the wall clock."""
 
+import calendar
 import re
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
-from itertools import dropwhile, takewhile
+from datetime import UTC, datetime, time, timedelta
+from itertools import dropwhile, islice, pairwise, takewhile
 from zoneinfo import ZoneInfo
 
 from dateutil.rrule import rrulestr
@@ -12,12 +13,13 @@ from nanny_ops.control.services.local_time import FIRST_YEAR, LAST_YEAR, to_wall
 from nanny_ops.errors import ValidationFailed
 
 EXAMPLE = "'FREQ=MONTHLY;BYDAY=2SA;BYHOUR=2' is the second Saturday at 02:00"
+MAX_PER_HOUR = 4
 #: Parts that are numbers: the lowest, the highest, and how many. The counts bound the work for one year of starts.
 NUMBERS = {
     "INTERVAL": (1, 1000, 1),
     "COUNT": (1, 1000, 1),
     "BYSECOND": (0, 59, 1),
-    "BYMINUTE": (0, 59, 4),
+    "BYMINUTE": (0, 59, MAX_PER_HOUR),
     "BYHOUR": (0, 23, 24),
     "BYMONTHDAY": (-31, 31, 31),
     "BYYEARDAY": (-366, 366, 31),
@@ -37,8 +39,17 @@ WORDS = {
 }
 _PERIODS = {"HOURLY": timedelta(hours=1), "DAILY": timedelta(days=1), "WEEKLY": timedelta(weeks=1)}
 _DTSTART = re.compile(rf"DTSTART(?:;VALUE=DATE(?:-TIME)?)?(?:;TZID=([^:]+))?[:=]({_TIME})")
-#: The calendar repeats after 400 years. dateutil searches until 9999, so a rule is tried in the last such cycle.
-_LAST_CYCLE = 7600
+#: dateutil searches until 9999, whatever UNTIL says. These years have every calendar, and 28 more follow them.
+_LAST_CYCLE = range(9944, 9972)
+
+
+def fires(rule: str, start: datetime) -> bool:
+    """Return whether a rule without UNTIL has a start within at least 28 years, without searching for millennia."""
+    year = next(year for year in _LAST_CYCLE if calendar.monthrange(year, 2) == calendar.monthrange(start.year, 2))
+    try:
+        return next(iter(rrulestr(rule, dtstart=start.replace(year=year))), None) is not None
+    except ValueError:
+        return False
 
 
 class RecurrenceRule:
@@ -69,17 +80,38 @@ class RecurrenceRule:
                 raise _refusal("INTERVAL and COUNT count from a first start; begin with 'DTSTART:20270102T020000 '.")
             if frequency not in {"HOURLY", "DAILY"} and not parts.keys() & {"BYDAY", "BYMONTHDAY", "BYYEARDAY"}:
                 raise _refusal(f"name the day with BYDAY, BYMONTHDAY or DTSTART; {EXAMPLE}.")
-        if nth > (52 if frequency == "YEARLY" and "BYMONTH" not in parts else 5) or not self._fires():
+        if nth > (52 if frequency == "YEARLY" and "BYMONTH" not in parts else 5) or not fires(
+            _join(parts), self._start
+        ):
             raise _refusal("the rule never fires; name a day that exists, such as BYMONTHDAY=-1 for the last one.")
 
-    def _fires(self) -> bool:
-        try:
-            return next(self._expand(self._start.replace(year=self._start.year + _LAST_CYCLE)), None) is not None
-        except ValueError:
-            return False
+    def only_at(self, moment: time) -> str:
+        """Return the rule for the same days with this time alone."""
+        return self._changed(
+            BYHOUR=str(moment.hour),
+            BYMINUTE=str(moment.minute),
+            **({"FREQ": "DAILY", "INTERVAL": ""} if self._parts["FREQ"] == "HOURLY" else {}),
+        )
+
+    def doubt(self, wall: datetime) -> str:
+        """Return a warning for a monthly rule that fires every week, since its weekday has no number."""
+        day = self._parts.get("BYDAY", "")
+        if self._parts["FREQ"] != "MONTHLY" or not re.fullmatch(_DAY, day):
+            return ""
+        starts = list(islice(self.after(wall), 8))
+        weekly = sum(later - earlier == timedelta(weeks=1) for earlier, later in pairwise(starts))
+        if weekly < 7:
+            return ""
+        first = self._changed(BYDAY=f"1{day}")
+        return f"The rule is monthly, but opens on every {starts[0]:%A}. For the first one, write '{first}'."
+
+    def _changed(self, **parts: str) -> str:
+        start = f"DTSTART:{self._start:%Y%m%dT%H%M%S} " if self._has_start else ""
+        until = f"{self._until:%Y%m%dT%H%M%S}" if self._until.year < LAST_YEAR else ""
+        return start + _join({**self._parts, **parts, "UNTIL": until})
 
     def _expand(self, start: datetime) -> Iterator[datetime]:
-        return iter(rrulestr(";".join(f"{key}={value}" for key, value in self._parts.items()), dtstart=start))
+        return iter(rrulestr(_join(self._parts), dtstart=start))
 
     def _start_near(self, wall: datetime) -> datetime:
         """Move DTSTART forward by whole intervals, so that the cost does not grow with the age of the rule."""
@@ -92,6 +124,10 @@ class RecurrenceRule:
         if (start.month, start.day) == (2, 29):
             return start
         return start.replace(year=start.year + max(0, (wall.year - start.year - 1) // interval) * interval)
+
+
+def _join(parts: dict[str, str]) -> str:
+    return ";".join(f"{key}={value}" for key, value in parts.items() if value)
 
 
 def _split(text: str) -> dict[str, str]:

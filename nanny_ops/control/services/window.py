@@ -6,7 +6,7 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from itertools import islice
 
-from nanny_ops.control.services import definition, occurrence, schedule_conflict
+from nanny_ops.control.services import calendar_url, definition, occurrence, schedule_conflict, window_warning
 from nanny_ops.control.services.occurrence import Occurrences, Span
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import schedule as schedules
@@ -19,6 +19,7 @@ from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.window import WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", store.find)
+Loaded = tuple[Window, Occurrences]
 
 
 def visible(tx: Tx, person: Person, key: str) -> Window:
@@ -55,7 +56,7 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     body, at = asdict(replace(request, team_id=team_id)), micros(now)
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
     store.add(tx, window)
-    store.put_calendars(tx, window.id, calendars)
+    store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
     WINDOWS.log(tx, window, "create", "created", now)
     return window
 
@@ -66,7 +67,7 @@ def change(
     """Replace the definition of a window; its schedules follow. Raises Forbidden, NotFound, Conflict."""
     old = WINDOWS.get_to_change(tx, person, key, request.team_id)
     check(tx, old.team_id, old, Occurrences(request, calendars), now)
-    store.put_calendars(tx, old.id, calendars)
+    store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
     schedules.make_due(tx, old.id, micros(now))
     body = asdict(replace(request, team_id=old.team_id))
     if body == old.request:
@@ -100,31 +101,51 @@ def update_calendar(tx: Tx, window: Window, old: Calendar, new: Calendar, now: d
 
 
 def preview(occurrences: Occurrences, now: datetime, count: int) -> WindowPreview:
-    """Return the next occurrences, also suppressed ones."""
+    """Return the next occurrences, also suppressed ones, and the warnings."""
     spans = islice(occurrences.upcoming(now, suppressed=True), count)
-    return WindowPreview(time_zone=occurrences.zone.key, occurrences=[occurrences.to_response(span) for span in spans])
+    return WindowPreview(
+        time_zone=occurrences.zone.key,
+        occurrences=[occurrences.to_response(span) for span in spans],
+        warnings=_warnings(occurrences, now),
+    )
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[wire.Window], int]:
     """Return a page of windows by name, and the total."""
+    found, total = load_page(tx, person, limit, offset, name)
+    return [to_response(*loaded, now) for loaded in found], total
+
+
+def load_page(tx: Tx, person: Person, limit: int, offset: int, name: str) -> tuple[list[Loaded], int]:
+    """Return the same page before its occurrences are computed, which needs no transaction."""
     found, total = store.page(tx, person.teams, limit, offset, name)
-    return [to_response(tx, window, now) for window in found], total
+    return [(window, occurrence.load(tx, window.id)) for window in found], total
 
 
-def to_response(tx: Tx, window: Window, now: datetime) -> wire.Window:
+def load(tx: Tx, person: Person, key: str) -> Loaded:
+    """Return a window by its ID or name, with what computes its occurrences. Raises NotFound, ValidationFailed."""
+    window = visible(tx, person, key)
+    return window, occurrence.load(tx, window.id)
+
+
+def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire.Window:
     """Return a window as the API shows it."""
-    occurrences = occurrence.load(tx, window.id)
     current, following = occurrences.current(now), next(occurrences.allowed_after(now), None)
     return wire.Window(
         **vars(occurrences.window),
         id=window.id,
         current=occurrences.to_response(current) if current else None,
         next=occurrences.to_response(following) if following else None,
-        warnings=[_warning(calendar) for calendar in occurrences.calendars if calendar.error],
+        warnings=_warnings(occurrences, now),
         created_by=window.created_by,
         created_at=stamp(from_micros(window.created_at)),
         updated_at=stamp(from_micros(window.updated_at)),
     )
+
+
+def _warnings(occurrences: Occurrences, now: datetime) -> list[str]:
+    unread = [_warning(calendar) for calendar in occurrences.calendars if calendar.error]
+    return unread + window_warning.find(occurrences, now)
 
 
 def _warning(calendar: Calendar) -> str:

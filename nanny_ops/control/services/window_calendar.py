@@ -6,11 +6,12 @@ import json
 import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
-from nanny_ops.control.services import local_time, outbound
+from nanny_ops.control.services import calendar_url, local_time, outbound
 from nanny_ops.control.services import window as windows
 from nanny_ops.control.store import window as store
 from nanny_ops.control.store.database import Database
@@ -52,17 +53,26 @@ async def read_all(
 
 async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> None:
     """Read each calendar again that is due; one that cannot be read keeps its events."""
+    await database.write(calendar_url.seal_stored)  # after an upgrade all are due
     while old := await database.read(lambda tx: store.stale_calendar(tx, micros(clock()))):
         if window := await database.read(partial(store.get, key=old.window_id)):
-            new = await _refresh(old, window.request["time_zone"], clock())
+            new = await _refresh(database, old, window.request["time_zone"], clock())
             await database.write(partial(windows.update_calendar, window=window, old=old, new=new, now=clock()))
 
 
-async def _refresh(old: Calendar, time_zone: str, now: datetime) -> Calendar:
+async def _refresh(database: Database, old: Calendar, time_zone: str, now: datetime) -> Calendar:
     later = micros(now + FETCH_INTERVAL)
     try:
-        new = replace(old, content=await _fetch(old.url) if old.url else old.content, read_at=micros(now), error="")
-        if new.content == old.content and old.known_until > micros(now + HORIZON - EXPAND_INTERVAL):
+        if old.note is None:  # expanded by the rules of an earlier release; the stored copy may be all there is
+            with suppress(ValidationFailed):
+                old = await _expand(old, time_zone, now)
+        url = await database.read(partial(calendar_url.unseal, calendar=old))
+        new = replace(old, content=await _fetch(url) if url else old.content, read_at=micros(now), error="")
+        if (
+            old.note is not None
+            and new.content == old.content
+            and old.known_until > micros(now + HORIZON - EXPAND_INTERVAL)
+        ):
             return replace(new, refresh_at=later)
         return await _expand(new, time_zone, now)
     except NannyError as error:
@@ -92,7 +102,8 @@ async def _fetch(url: str) -> str:
 
 async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar:
     since, until = micros(now - timedelta(seconds=MAX_DURATION)), micros(now + HORIZON)
-    request = json.dumps([calendar.content, calendar.summary, local_time.find_zone(time_zone).key, since, until])
+    zone = local_time.find_zone(time_zone).key
+    request = json.dumps([calendar.content, calendar.summary, zone, since, until, calendar.position != START])
     argv = [sys.executable, "-P", "-Wignore", "-m", "nanny_ops.control.services.ical_reader"]
     read = partial(run, argv, timeout=DEADLINE, stdin=request.encode())
     done = await asyncio.get_running_loop().run_in_executor(_READERS, read)
@@ -104,6 +115,7 @@ async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar
     return replace(
         calendar,
         events=answer["events"],
+        note=answer["note"],
         known_until=calendar.known_until if calendar.error else until,
         refresh_at=micros(now + (FETCH_INTERVAL if calendar.url else EXPAND_INTERVAL)),
     )

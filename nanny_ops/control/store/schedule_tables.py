@@ -33,6 +33,8 @@ window_calendars = Table(
     Column("error", Text, nullable=False),
     Column("events", JSON, nullable=False),
     Column("content", Text, nullable=False),
+    Column("sealed", Text, nullable=False, server_default=""),
+    Column("note", Text),
 )
 
 schedules = Table(

@@ -33,13 +33,19 @@ class Window:
 
 @dataclass(frozen=True, kw_only=True)
 class Calendar:
-    """A calendar with its ``events`` as start, end and summary, which are complete up to ``known_until``."""
+    """A calendar with its ``events`` as start, end and summary, which are complete up to ``known_until``.
+
+    Once it is stored, ``url`` is only the origin and ``sealed`` the whole URL, encrypted. ``note`` is the reader's
+    warning; None if an earlier release has read the file.
+    """
 
     window_id: str = ""
     position: int
     digest: str = ""
     url: str = field(default="", repr=False)
+    sealed: str = field(default="", repr=False)
     summary: str = ""
+    note: str | None = ""
     read_at: int = 0
     known_until: int = 0
     refresh_at: int = 0
@@ -105,6 +111,12 @@ def stale_calendar(tx: Tx, now: int) -> Calendar | None:
     """Find a calendar that is due to be read again."""
     row = tx.connection.execute(_STALE, {"now": now}).first()
     return None if row is None else Calendar(**row._mapping)
+
+
+def unsealed_calendars(tx: Tx) -> list[Calendar]:
+    """Return the calendars whose URL is not encrypted."""
+    query = select(window_calendars).where(window_calendars.c.url != "", window_calendars.c.sealed == "")
+    return [Calendar(**row._mapping) for row in tx.connection.execute(query)]
 
 
 def swap_calendar(tx: Tx, old: Calendar, new: Calendar) -> bool:

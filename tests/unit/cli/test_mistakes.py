@@ -3,6 +3,7 @@
 import json
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,9 +17,11 @@ from tests.unit.cli.test_repetition import COMMANDS
 from tests.unit.control.api.conftest import EMAIL, fleet, order_command
 from tests.unit.control.conftest import empty_store, now
 from tests.unit.control.services.batch_site import TEAM
+from tests.unit.control.services.test_ical_reader import calendar
 
 __all__ = ["COMMANDS", "empty_store", "fleet", "now", "order_command"]
 Run = Callable[[str], Any]
+TITLES = ("Patch web", "Dispatch", "Canceled: Patch db")
 
 
 @pytest.fixture
@@ -93,3 +96,17 @@ def test_a_rollout_and_a_token_are_found_by_their_names(run: Run) -> None:
     assert f"this is the one that has not ended, {new}" in run("rollout show May").stderr
     run("token add --name cron --scope read")
     assert "(cron) is revoked" in run("token revoke cron").stdout
+
+
+def test_a_window_warns_when_it_is_tried_added_and_shown(run: Run) -> None:
+    for line in ("preview --cron 'sat 02:00' --duration 3", "add w --cron 'sat 02:00' --duration 3", "show w"):
+        assert "Warning: The window is open for 3s" in run(f"window {line}").stderr
+
+
+def test_a_preview_names_the_event(run: Run, tmp_path: Path) -> None:
+    events = [
+        f"UID:{title}|DTSTART:20260301T0{at}0000Z|DURATION:PT1H|SUMMARY:{title}" for at, title in enumerate(TITLES)
+    ]
+    (tmp_path / "a.ics").write_text(calendar(*events))
+    shown = run(f"window preview --calendar {tmp_path}/a.ics --summary patch").stdout
+    assert [title for title in TITLES if title in shown] == ["Patch web"]

@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.cli.snapshot import _print_pruning, hours, summary
-from nanny_ops.errors import SettingsError
+from nanny_ops.cli.snapshot import _print_pruning, summary
 from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
 from nanny_ops.protocol.snapshot import SnapshotRow
 
@@ -20,17 +19,6 @@ ORDER = Prune(
     reason="", snapshots=["nanny-1", "nanny-2"], removals=[Removal(name="nanny-1", outcome="failed", reason="busy")],
     created_by="u", created_at="", updated_at="", expires_at="2026-01-31T02:00:00Z", started_at=None, finished_at=None,
 )  # fmt: skip
-
-
-@pytest.mark.parametrize(("text", "found"), [("", None), ("48h", 48), ("7d", 168), ("2w", 336), ("5", 5), ("0", 0)])
-def test_ages_are_read_as_hours(text: str, found: int | None) -> None:
-    assert hours(text) == found
-
-
-@pytest.mark.parametrize("text", ["-1", "1.5h", "a day", "7y"])
-def test_other_texts_are_no_ages(text: str) -> None:
-    with pytest.raises(SettingsError, match="not an age"):
-        hours(text)
 
 
 def test_what_nobody_knows_is_said() -> None:

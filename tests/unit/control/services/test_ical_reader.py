@@ -25,8 +25,12 @@ def vtimezone(name: str, winter: str = "+0100", summer: str = "+0200") -> str:
     )
 
 
-def times(content: str, summary: str = "") -> list[str]:
-    found = expand(content, summary, ZoneInfo("Asia/Tokyo"), NOW, NOW + timedelta(days=365))
+def read(content: str, summary: str = "", *, blackout: bool = False) -> tuple[list[tuple[int, int, str]], str]:
+    return expand(content, summary, ZoneInfo("Asia/Tokyo"), NOW, NOW + timedelta(days=365), blackout=blackout)
+
+
+def times(content: str, summary: str = "", *, blackout: bool = False) -> list[str]:
+    found, _ = read(content, summary, blackout=blackout)
     return [f"{from_micros(start):%m-%d %R}-{from_micros(end):%R}" for start, end, _ in found]
 
 

@@ -35,7 +35,7 @@ options:
     description: The name or ID of the team; needed if the token is valid in several.
     type: str
   cron:
-    description: The start as five cron fields, or a form such as V(@weekly).
+    description: The start as five cron fields, a form such as V(@weekly), or as in Proxmox VE, V(sat 02:00).
     type: str
   rrule:
     description: The start as a recurrence rule of RFC 5545.
@@ -54,7 +54,7 @@ options:
         description: The file itself.
         type: str
       summary:
-        description: Only events whose summary contains this text.
+        description: Only events with these words in their summary; for a blackout, a part of a word is enough.
         type: str
   duration_seconds:
     description: How long it stays open; with O(calendar) by default as long as each event.
@@ -161,13 +161,15 @@ def work(module, plane):
     after = _comparable(body)
     body["team_id"] = window["team_id"] if window else options["team"] or ""
     if before == after:
-        return outcome(before, after, window=window)
-    if module.check_mode:
-        plane.ask("check window", body=body, repeat=True)
+        answer = window
+    elif module.check_mode:
+        answer = plane.ask("check window", body=body, repeat=True)
     elif window:
-        window = plane.ask("change window", body=body, window_id=window["id"])
+        answer = window = plane.ask("change window", body=body, window_id=window["id"])
     else:
-        window = plane.ask("add window", body=body)
+        answer = window = plane.ask("add window", body=body)
+    for warning in answer.get("warnings", ()):
+        module.warn(warning)
     return outcome(before, after, window=window)
 
 
