@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 from heapq import heappop, heappush
 from typing import Literal
 
-from nanny_ops.control.services import estimate, hold
+from nanny_ops.control.services import estimate, hold, own_machine
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.services.forecast import Forecast, Outlook, Work
 from nanny_ops.control.services.occurrence import Span
@@ -48,6 +48,8 @@ class Planner:
         self._upkeep = upkeep.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
         work = Work(self._terms.policy, starts, [] if self._terms.reboot == "never" else ["reboot"])
         self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
+        changes = self._terms.policy.mode == "apply"
+        self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
         """Return the row and the plan of a target."""
@@ -73,7 +75,7 @@ class Planner:
             reboot=reboot,
             protection=outlook.protection,
             protection_gap=self._gap(machine, outlook),
-            warning=" ".join(filter(None, [*outlook.warnings, obstacle])),
+            warning=" ".join(filter(None, [*outlook.warnings, obstacle, self._own.get(place)])),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
         )

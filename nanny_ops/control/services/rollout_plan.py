@@ -8,7 +8,15 @@ from datetime import datetime
 
 import msgspec
 
-from nanny_ops.control.services import patch, rollout_order, rollout_ring, rollout_window, selection, window
+from nanny_ops.control.services import (
+    own_machine,
+    patch,
+    rollout_order,
+    rollout_ring,
+    rollout_window,
+    selection,
+    window,
+)
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
 from nanny_ops.control.services.estimate import Place
@@ -103,7 +111,8 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
         reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
         raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
-    rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates)
+    own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
+    rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates, own=own)
     ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
     planner = Planner(tx, team_id, request, now)
     planner.expect(targets, _starts(tx, team_id, request, now))

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.services import estimate, rollout_lock, rollout_order
+from nanny_ops.control.services import estimate, kernel, order, rollout_lock, rollout_order
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.availability import Availability, Obstacle
@@ -85,12 +85,17 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
         return False
     down, rebooted_at = fleet.down_reason(machine), _rebooted_at(run, target)
     heard_at = fleet.scope(target.scope).heard_at.get(target.target.removeprefix("host:"))
+    booted, problem = _kernel(run, target, machine)
     if down == "stopped" and run.request.policy.start_stopped and not rebooted_at:
         update(run, target, state="succeeded", reason="")
     elif down:
         _wait(run, target, Obstacle("fault", f"It is {down} after its patch."))
     elif heard_at is not None and heard_at < rebooted_at:
         _wait(run, target, Obstacle("fault", "The node has not reported its guests since the reboot."))
+    elif booted == "unknown":
+        _wait(run, target, Obstacle("fault", problem))
+    elif booted == "failed":
+        update(run, target, state="failed", outcome=Outcome.PARTIAL.value, reason=problem)
     elif not rollout_order.can_probe(run.request, machine):
         update(run, target, state="succeeded", reason="")
     else:
@@ -162,7 +167,11 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = micros(min(latest, run.now + timedelta(seconds=request.wait_seconds)))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
-    operations.create(run.tx, replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec))
+    child = replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec)
+    if target.step == "probe":
+        operations.create(run.tx, child)
+    else:
+        child = order.place_step(run.tx, child, "/".join(target.place), run.now)
     placed = target.orders | {target.step: child.id}
     since = target.waiting_since if rollout_lock.is_waiting(target) else None  # the order may meet the lock again
     update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
@@ -193,6 +202,8 @@ def _after_patch(run: Run, child: Operation) -> dict[str, Any]:
         return {"state": "succeeded"}
     report = patches.report_of(run.tx, child.id) or {}
     required = run.request.reboot == "always" or report.get("reboot_required")
+    if required and run.request.reboot != "always" and (futile := kernel.futile_reason(run.tx, child, report)):
+        return {"state": "missed", "outcome": Outcome.PARTIAL.value, "reason": futile}
     if required and report.get("found") != "stopped":
         return {"state": "pending", "step": "reboot", "reason": ""}
     if required is None:
@@ -214,6 +225,12 @@ def _after_probe(run: Run, target: Target, child: Operation) -> dict[str, Any]:
     if child.created_at < _rebooted_at(run, target) + STARTUP // timedelta(microseconds=1):
         return {"state": "pending", "reason": reason.strip()}
     return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": reason.strip()}
+
+
+def _kernel(run: Run, target: Target, machine: Candidate) -> tuple[str, str]:
+    if machine.guest is not None or machine.agent is None or "reboot" not in target.orders:
+        return "ok", ""
+    return kernel.verify(machine.agent, orders.find(run.tx, target.orders["reboot"]))
 
 
 def _rebooted_at(run: Run, target: Target) -> int:

@@ -2,13 +2,13 @@
 
 import pytest
 
-from nanny_ops.control.services import patch_batch
+from nanny_ops.control.services import own_machine, patch_batch, rollout
 from nanny_ops.machine import interface
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest
-from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.unit.control.services.batch_site import PERSON
-from tests.unit.control.services.rollout_site import sim
+from tests.unit.control.services.rollout_site import CANARY, sim
 
 __all__ = ["sim"]
 MAC = "BC:24:11:00:00:6E"
@@ -45,3 +45,27 @@ def test_an_agent_that_is_away_does_not_hold_it_back(sim: SimulatedFleet) -> Non
     sim.silent.add("pve2")
     place_batch(sim)
     assert sim.begun()[-1] == "test"
+
+
+def test_a_rollout_gives_it_the_last_ring_and_says_why(sim: SimulatedFleet) -> None:
+    sim.report("test", body={"net1": f"virtio={MAC},bridge=vmbr0"})
+    fields = {
+        "rings": [{"concurrency": 4, "max_failures": 1}],
+        "reboot": "always",
+        "select": {"kinds": ["host", "lxc"]},
+    }
+    plan = sim.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(**fields), sim.now))
+    assert (plan.rings[-1].name, [target.name for target in plan.rings[-1].targets]) == ("control plane", ["test"])
+    said = {target.name: target.warning for ring in plan.rings for target in ring.targets}
+    assert [name for name, text in said.items() if own_machine.NODE in text] == ["pve1"]
+    assert own_machine.GUEST in said["test"]
+    sim.start(**fields | {"select": {}})
+    sim.run()
+    assert_alone_and_last(sim, "test")
+
+
+def test_it_stays_the_canary_if_there_is_no_other(sim: SimulatedFleet) -> None:
+    sim.report("test", tags="canary;nanny-ops")
+    sim.start(rings=CANARY)
+    sim.run()
+    assert sim.begun()[0] == "test"
