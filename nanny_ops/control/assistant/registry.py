@@ -6,7 +6,7 @@ from functools import cache
 
 from nanny_ops.control.assistant.fleet_view import FleetView, missing
 from nanny_ops.control.assistant.run_state import Context
-from nanny_ops.control.assistant.tool import Tool
+from nanny_ops.control.assistant.tool import Computation, Tool
 from nanny_ops.control.assistant.tools import (
     activity,
     availability,
@@ -27,6 +27,7 @@ from nanny_ops.control.assistant.tools import (
     updates,
 )
 from nanny_ops.control.services import corpus_builtin
+from nanny_ops.control.services.computation import compute
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store.database import Tx
@@ -69,18 +70,27 @@ def describe() -> list[ToolInfo]:
 
 def call(tx: Tx, person: Person, settings: Settings, now: datetime, name: str, arguments: object) -> ToolResult:
     """Call a tool; nothing is written. Raises Forbidden, NotFound, ValidationFailed, Conflict."""
-    person.allow("read")
-    tool = find(name)
-    args = tool.parse(arguments)
-    result = tool.run(FleetView(tx, person, settings, now), args)
-    rows, advice = result.rows[: args.limit], result.recommendations[: args.limit]
-    return replace(result, rows=rows, total=len(result.rows), recommendations=advice)
+    limit, begun = _begin(FleetView(tx, person, settings, now), name, arguments)
+    return _first_rows(begun() if callable(begun) else begun, limit)
 
 
 async def read(context: Context, name: str, arguments: object) -> ToolResult:
-    """Call a tool in a transaction of its own. Raises as :func:`call`."""
+    """Call a tool in a transaction of its own. Raises as :func:`call`, and RateLimited."""
     if find(name) in knowledge.TOOLS:
         await corpus_builtin.refresh(context.database, context.person.teams, context.clock())
-    return await context.database.read(
-        lambda tx: call(tx, context.person, context.settings, context.clock(), name, arguments)
+    limit, begun = await context.database.read(
+        lambda tx: _begin(FleetView(tx, context.person, context.settings, context.clock()), name, arguments)
     )
+    return _first_rows(await compute(context.person.id, begun) if callable(begun) else begun, limit)
+
+
+def _begin(view: FleetView, name: str, arguments: object) -> tuple[int, ToolResult | Computation]:
+    view.person.allow("read")
+    tool = find(name)
+    args = tool.parse(arguments)
+    return args.limit, tool.run(view, args)
+
+
+def _first_rows(result: ToolResult, limit: int) -> ToolResult:
+    rows, advice = result.rows[:limit], result.recommendations[:limit]
+    return replace(result, rows=rows, total=len(result.rows), recommendations=advice)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection
 from typing import Annotated, Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target, missing
 from nanny_ops.errors import NotFound
@@ -13,6 +13,8 @@ Names = Annotated[list[Name], Field(max_length=100)]
 Days = Annotated[int, Field(ge=1, le=90, description="Days to look back")]
 Amount = Annotated[float, Field(ge=0, le=10**9)]
 MAX_ROWS, MAX_TARGETS = 1000, 10_000
+#: Patterns among them; each is compared with every name, while a reader of the database is held.
+MAX_PATTERNS = 100
 KINDS = {"all": ("host", "lxc", "qemu"), "guest": ("lxc", "qemu")}
 _LABELS: dict[str, Callable[[Target], Collection[str]]] = {
     "node": lambda target: (target.node.lower(),),
@@ -41,6 +43,13 @@ class Filter(Arguments):
     tags: Names = []
     pools: Names = []
     os: Names = []
+
+    @field_validator("targets", "exclude")
+    @classmethod
+    def _few_patterns(cls, names: list[str]) -> list[str]:
+        if sum(not set(name).isdisjoint("*?[") for name in set(names)) > MAX_PATTERNS:
+            raise ValueError(f"give at most {MAX_PATTERNS} patterns")
+        return names
 
     def matching(self, view: FleetView) -> list[Target]:
         """Return the selected hosts and guests. Raises NotFound and ValidationFailed for names."""

@@ -20,6 +20,7 @@ GUEST_HISTORY = f"{GUESTS}/{{id}}/history"
 MAX_NAMED = 5
 #: A target, whether a condition holds for it (None: unknown), and the values that show why.
 Verdict = tuple[Target, bool | None, dict[str, Any]]
+Computation = Callable[[], ToolResult]
 _LAST_SECOND = 253_402_300_799
 
 
@@ -27,10 +28,11 @@ _LAST_SECOND = 253_402_300_799
 class Tool:
     """A function of the fleet and arguments, which never writes. Its name and docstring are those of the tool.
 
-    A tool that changes something returns actions, and ``execute`` runs one of them, given an idempotency key.
+    A tool that changes something returns actions, and ``execute`` runs one of them, given an idempotency key. A
+    tool that computes for long reads what it needs and returns the rest as a function, which runs without a reader.
     """
 
-    run: Callable[[FleetView, Any], ToolResult]
+    run: Callable[[FleetView, Any], ToolResult | Computation]
     category: str
     cost: Literal["low", "medium", "high"] = "low"
     step: Literal["data", "optimization", "actions"] = "data"

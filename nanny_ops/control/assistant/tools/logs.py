@@ -2,13 +2,14 @@
 
 import json
 import re
+from functools import lru_cache, partial
 from typing import Any
 
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Arguments, Name
-from nanny_ops.control.assistant.tool import Tool, count, insufficient
+from nanny_ops.control.assistant.tool import Computation, Tool, count, insufficient
 from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.services import output
 from nanny_ops.control.store.output import Outputs
@@ -40,16 +41,17 @@ class Log(Arguments):
     order_id: Name | None = None
 
 
-def log_analyzer(view: FleetView, args: Log) -> ToolResult:
+def log_analyzer(view: FleetView, args: Log) -> Computation:
     """Group log lines by template, with severity, count, and first and last time."""
-    text = _output(view, args.order_id) if args.order_id else args.text
+    return partial(_analyze, _output(view, args.order_id) if args.order_id else args.text, args.order_id)
+
+
+def _analyze(text: str, order_id: str | None) -> ToolResult:
     groups: dict[str, dict[str, Any]] = {}
+    classify = lru_cache(maxsize=4096)(_classify)  # a log repeats its messages
     for line in filter(None, map(str.strip, text.removeprefix("\ufeff").splitlines())):
         at, level, message = _fields(line)
-        template = plain(
-            " ".join(_VARIABLE.sub(lambda found: f"{{{found.lastgroup}}}", mask_text(message[:MAX_LINE])).split())
-        )
-        severity = next(name for name, pattern in _SEVERITIES.items() if pattern.search(level or template))
+        template, severity = classify(level, message[:MAX_LINE])
         group = groups.setdefault(template, {"template": template, "severity": severity, "count": 0, "first_seen": at})
         group["severity"] = min(group["severity"], severity, key=list(_SEVERITIES).index)
         group |= {"count": group["count"] + 1, "last_seen": at}
@@ -62,8 +64,14 @@ def log_analyzer(view: FleetView, args: Log) -> ToolResult:
         summary=f"{count(lines, 'line')} in {count(len(rows), 'template')}, with {count(errors, 'error')}.",
         figures={"lines": lines, "templates": len(rows), "errors": errors},
         rows=rows,
-        sources=[f"/api/orders/{args.order_id}"] if args.order_id else [],
+        sources=[f"/api/orders/{order_id}"] if order_id else [],
     )
+
+
+def _classify(level: str, message: str) -> tuple[str, str]:
+    """Return the template of a message, and its severity."""
+    template = plain(" ".join(_VARIABLE.sub(lambda found: f"{{{found.lastgroup}}}", mask_text(message)).split()))
+    return template, next(name for name, pattern in _SEVERITIES.items() if pattern.search(level or template))
 
 
 def _fields(line: str) -> tuple[str | None, str, str]:
