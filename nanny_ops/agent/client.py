@@ -19,6 +19,7 @@ from nanny_ops.agent.settings import is_loopback
 from nanny_ops.errors import AgentRevoked, ForeignHost, IdentityRefused, RateLimited, Rejected, TooLarge, Unreachable
 from nanny_ops.machine import ca_file as authorities
 from nanny_ops.machine.light_httpx import httpx
+from nanny_ops.protocol import intermediary
 from nanny_ops.protocol.realtime import SILENCE
 
 log = logging.getLogger(__name__)
@@ -136,8 +137,8 @@ class ApiClient:
         """Send one request and return its 2xx response.
 
         ``body`` is sent as JSON, ``parts`` as multipart. Waits and retries after a 429 unless ``waits`` is false.
-        Raises Unreachable after the last attempt, Rejected for any other status, AgentRevoked, RateLimited with
-        ``retry_after``.
+        Raises Unreachable after the last attempt and for a redirect or a page, Rejected for any other status,
+        AgentRevoked, RateLimited with ``retry_after``.
         """
         url, failure = self.resolve(path), Unreachable()
         content = None if body is None else msgspec.json.encode(body)
@@ -149,6 +150,7 @@ class ApiClient:
                 failure = Unreachable(f"{method} {path}: {_describe_error(error)}")
                 failure.__cause__ = error
             else:
+                _refuse_foreign(method, path, status, headers, answer)
                 if 200 <= status < 300:
                     if auth:
                         self.connected.set()
@@ -202,6 +204,7 @@ class ApiClient:
             sent = {"Accept": "text/event-stream", **headers, "Accept-Encoding": "identity", **_bearer(token)}
             timeout = httpx.Timeout(CHUNK_SIZE, connect=CONNECT, read=SILENCE)
             async with self._http.stream("GET", self.resolve(path), headers=sent, timeout=timeout) as response:
+                _refuse_foreign("GET", path, response.status_code, response.headers)
                 if response.status_code != 401 or second or self.tokens is None:
                     yield response
                     return
@@ -259,7 +262,8 @@ class ApiClient:
         try:
             error_body = msgspec.json.decode(body, type=dict[str, Any])
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-            error_body = {}
+            reason = f"{method} {path}: {intermediary.explain(status, {}, body)}"
+            return Rejected(reason, status=status, error="", retry_after=wait)
         code, text = str(error_body.get("error", ""))[:64], str(error_body.get("error_description", ""))[:500]
         if status == 403 and code == AgentRevoked.code:
             self.refused.set()
@@ -267,6 +271,12 @@ class ApiClient:
         return Rejected(
             f"{method} {path}: {status} {code} {text}".rstrip(), status=status, error=code, retry_after=wait
         )
+
+
+def _refuse_foreign(method: str, path: str, status: int, headers: Mapping[str, str], body: bytes = b"") -> None:
+    """Raise Unreachable for a redirect or a page: the control plane has neither accepted nor refused the request."""
+    if intermediary.is_foreign(status, headers):
+        raise Unreachable(f"{method} {path}: {intermediary.explain(status, headers, body)}", status=status)
 
 
 def _origin(url: str) -> tuple[str, str, int | None]:

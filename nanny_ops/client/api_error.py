@@ -17,6 +17,7 @@ from nanny_ops.errors import (
     ValidationFailed,
 )
 from nanny_ops.machine.light_httpx import httpx
+from nanny_ops.protocol import intermediary
 from nanny_ops.protocol.clock import seconds_to_wait
 
 #: Longest Retry-After that is waited for, in seconds; a longer one is raised as an error.
@@ -27,16 +28,24 @@ NAMED: dict[int, type[NannyError]] = {
 }  # fmt: skip
 
 
+def is_answer(answer: httpx.Response) -> bool:
+    """Return whether a response is a success, and not the page of a proxy."""
+    return answer.is_success and not intermediary.is_foreign(answer.status_code, answer.headers)
+
+
 def refusal(answer: httpx.Response) -> NannyError:
-    """Return the exception for an error response, with the control plane's message."""
+    """Return the exception for any other response, with the control plane's message."""
+    foreign = intermediary.explain(answer.status_code, answer.headers, answer.content)
+    if intermediary.is_foreign(answer.status_code, answer.headers):
+        return (Unavailable if answer.is_success else Internal)(foreign)
     try:
-        body = answer.json()
+        body, fallback = answer.json(), f"The control plane answered {answer.status_code}."
     except ValueError:
-        body = {}
+        body, fallback = {}, foreign
     nested = body.get("error") if isinstance(body, dict) else None
     message = nested.get("message") if isinstance(nested, dict) else body.get("error_description") if nested else None
     kind = NAMED.get(answer.status_code, Internal)
-    text = str(message or f"The control plane answered {answer.status_code}.")
+    text = str(message or fallback)
     about = _about(body)
     wait = seconds_to_wait(answer.headers.get("retry-after"), answer.headers.get("date"))
     if wait is None or not math.isfinite(wait):

@@ -13,7 +13,7 @@ from typing import IO, Any
 from urllib.parse import urlsplit
 
 from nanny_ops.client.agent import AgentCalls
-from nanny_ops.client.api_error import MAX_WAIT, refusal, wait_of
+from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.authority import context
 from nanny_ops.client.call import PAGE
 from nanny_ops.client.connection_error import diagnosis, misunderstood
@@ -202,10 +202,14 @@ class Client(
             ) as error:  # such as NaN or a list that holds itself
                 raise SettingsError(f"The request cannot be sent: {error}.") from error
             else:
-                if answer.is_success:
+                if is_answer(answer):
                     return answer
                 problem = misunderstood(self.url, answer) or refusal(answer)
-                if not isinstance(problem, Unavailable | RateLimited) or wait_of(problem) > MAX_WAIT:
+                if (
+                    answer.is_success
+                    or not isinstance(problem, Unavailable | RateLimited)
+                    or wait_of(problem) > MAX_WAIT
+                ):
                     break
             if attempt + 1 < tries:
                 pause = min(MAX_PAUSE, 2.0**attempt) * (0.5 + self._jitter() / 2)

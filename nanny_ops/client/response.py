@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import msgspec
 
 from nanny_ops.errors import Unavailable
+from nanny_ops.protocol import intermediary
 
 if TYPE_CHECKING:
     from nanny_ops.machine.light_httpx import httpx
@@ -23,7 +24,8 @@ def decode(answer: httpx.Response) -> Any:
     try:
         return msgspec.json.decode(answer.content)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise Unavailable(f"{answer.url} did not answer with JSON; is this the control plane's address?") from error
+        advice = f"is this the control plane's address? {intermediary.SIGN_IN}"
+        raise Unavailable(f"{answer.url} did not answer with JSON; {advice}") from error
 
 
 def decode_object(answer: httpx.Response, *needed: str) -> dict[str, Any]:

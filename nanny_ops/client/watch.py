@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Literal
 
-from nanny_ops.client.api_error import MAX_WAIT, refusal, wait_of
+from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.call import segment
 from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.errors import RateLimited, Unauthorized, Unavailable, Unreachable
@@ -92,7 +92,7 @@ class WatchCalls:
             if answer.status_code == NOTHING_MORE:
                 yield wire.END, {}
                 return
-            if not answer.is_success:
+            if not is_answer(answer):
                 answer.read()
                 raise refusal(answer)
             for chunk in answer.iter_bytes():

@@ -194,7 +194,7 @@ def test_whatever_the_address_only_the_own_host_is_asked(address: str) -> None:
 
 def test_a_redirect_is_not_followed() -> None:
     script = Script(httpx.Response(302, headers={"Location": "https://evil.example/"}))
-    with pytest.raises(Rejected):
+    with pytest.raises(Unreachable, match="a redirect to"):
         script.run()
     assert len(script.seen) == 1
 

@@ -5,6 +5,7 @@ import pytest
 
 from nanny_ops.client.api_error import refusal
 from nanny_ops.errors import Conflict, Internal, RateLimited, Unavailable
+from nanny_ops.protocol.intermediary import explain
 
 
 @pytest.mark.parametrize(
@@ -16,7 +17,7 @@ from nanny_ops.errors import Conflict, Internal, RateLimited, Unavailable
             "It has ended.",
         ),
         (httpx.Response(503, json={"error": {"message": "Later."}}), Unavailable, "Later."),
-        (httpx.Response(502, text="<html>"), Internal, "The control plane answered 502."),
+        (httpx.Response(502, text="<html>"), Internal, explain(502, {})),
         (
             httpx.Response(429, json={"error": {"message": "Too often."}}, headers={"Retry-After": "40"}),
             RateLimited,

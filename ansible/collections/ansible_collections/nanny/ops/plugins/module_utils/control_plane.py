@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import random
+import re
 import ssl
 import time
 from email.utils import parsedate_to_datetime
@@ -40,6 +41,18 @@ ADVICE = {
     409: "Check what already exists, or wait until it has ended.",
     429: "Send fewer requests, or use fewer forks.",
     503: "Wait until the control plane is ready; see GET /health/ready.",
+}
+SIGN_IN = "If a proxy asks for its own sign-in, let /api and /health pass without it."
+ADDRESS = "Check the URL with its port and path, and that the proxy passes this path on."
+DOWN = "Check that the control plane runs, and that the proxy reaches it."
+#: Advice for a response that is not the control plane's, by its status.
+PROXY_ADVICE = {
+    401: SIGN_IN,
+    403: SIGN_IN,
+    404: ADDRESS,
+    405: ADDRESS,
+    407: SIGN_IN,
+    413: "Raise the proxy's limit of a body (nginx: client_max_body_size).",
 }
 
 
@@ -183,6 +196,8 @@ class ControlPlane:
         content = answer.read(CAP + 1)
         if len(content) > CAP:
             raise ValueError("the response has more than %d bytes" % CAP)
+        if answer.headers.get("Content-Type", "").lower().startswith("text/html"):
+            raise ControlPlaneError("%s: %s" % (self.url, explain(answer.status, answer.headers, content)))
         return content
 
     def _decode(self, raw):
@@ -190,7 +205,7 @@ class ControlPlane:
             return json.loads(raw) if raw else {}
         except ValueError as error:
             raise ControlPlaneError(
-                "%s did not respond with JSON. Is this a control plane of nanny-ops?" % self.url
+                "%s did not respond with JSON. Is this a control plane of nanny-ops? %s" % (self.url, SIGN_IN)
             ) from error
 
     def _unreachable(self, error):
@@ -279,12 +294,33 @@ def _pause(tried, after, jitter):
     return min(MAX_PAUSE, FIRST_PAUSE * 2 ** (tried - 1)) * (0.5 + jitter / 2)
 
 
+def explain(status, headers, body):
+    """Say what has answered in place of the control plane, whose API never redirects and never answers with a page."""
+    begin = "Something in front of the control plane, or in its place, answered %d" % status
+    if 300 <= status < 400:
+        # The query of a sign-in portal may carry a token.
+        target = _plain(re.sub(r"(?<=//)[^/]*@|[?#;].*", "", headers.get("location", "")[:2000])) or "nowhere"
+        return "%s, a redirect to %s. If the control plane is there, use that address. %s" % (begin, target, SIGN_IN)
+    title = re.search(rb"(?i)<title[^>]{0,100}>([^<]{1,200})<", body[:8192])
+    page = "with the page '%s'" % _plain(title[1].decode(errors="replace")) if title else "without JSON"
+    return "%s %s. %s" % (begin, page, PROXY_ADVICE.get(status, DOWN if status >= 500 else ADDRESS + " " + SIGN_IN))
+
+
+def _plain(given):
+    return "".join(filter(str.isprintable, " ".join(given.split())))[:200]
+
+
 def _refusal(method, path, response):
-    """Return an error with the control plane's message and advice; a proxy's response has only its status."""
+    """Return an error with the control plane's message and advice, or with what has answered in its place."""
+    content = b""
     try:
-        error_body = json.loads(response.read(CAP))
+        content = response.read(CAP)
+        error_body = json.loads(content)
     except (ValueError, OSError):
-        error_body = {}
+        error_body = None
+    if error_body is None or response.code < 400:
+        reason = explain(response.code, response.headers or {}, content)
+        return ControlPlaneError("%s %s: %d. %s" % (method, path, response.code, reason), response.code)
     error = error_body.get("error") if isinstance(error_body, dict) else None
     if isinstance(error, dict):  # the nested form, for operators
         message, code, details = error.get("message", ""), error.get("code", ""), error.get("details")

@@ -280,6 +280,13 @@ async def follow(
 
 
 async def _check_status(answer: aiohttp.ClientResponse, url: str) -> None:
+    if 300 <= answer.status < 400 or (answer.status < 300 and answer.content_type == "text/html"):
+        target = re.sub(r"(?<=//)[^/]*@|[?#;].*", "", answer.headers.get("Location", "")[:2000])
+        raise aiohttp.ClientError(
+            "Something in front of the control plane, or in its place, answered %d with %s. Check the URL. If a proxy "
+            "asks for its own sign-in, let /api pass without it."
+            % (answer.status, "a redirect to %r" % target[:200] if answer.status >= 300 else "a page")
+        )
     if answer.status in FINAL:
         raise Refused("%s answers %d: %s" % (url, answer.status, (await answer.text())[:500]))
     answer.raise_for_status()

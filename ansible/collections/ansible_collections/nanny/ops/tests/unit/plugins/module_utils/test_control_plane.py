@@ -8,6 +8,7 @@ import io
 import json
 from email.message import Message
 from urllib.error import HTTPError, URLError
+from urllib.response import addinfourl
 
 import pytest
 from ansible_collections.nanny.ops.plugins.module_utils import control_plane as module
@@ -27,7 +28,7 @@ class Net:
         answer = self.answers.pop(0)
         if isinstance(answer, Exception):
             raise answer
-        return io.BytesIO(answer)
+        return addinfourl(io.BytesIO(answer), Message(), url, 200)
 
 
 def refusal(status, body=b"", after=None):
@@ -164,7 +165,7 @@ def test_whom_to_trust_is_read_once_and_only_where_it_counts(monkeypatch, url, r
     class Net:
         def open(self, method, url, **how):
             asked.append((method, url, how["context"]))
-            return io.BytesIO(b"{}")
+            return addinfourl(io.BytesIO(b"{}"), Message(), url, 200)
 
     monkeypatch.setattr(module, "make_context", make)
     monkeypatch.setattr(module, "Request", Net)
