@@ -2,13 +2,13 @@
 
 import math
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from nanny_ops.control.assistant import registry, start_time
+from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.clause import Clause
 from nanny_ops.control.assistant.fleet_view import FleetView, missing
-from nanny_ops.control.assistant.intent import search, without
+from nanny_ops.control.assistant.intent import Intent, accounted_for, is_filler, search
 from nanny_ops.control.assistant.quantity import BOUNDS
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.errors import ValidationFailed
@@ -20,6 +20,8 @@ NAMES = SELECTION - {"kind", "status", "exclude"}
 PATCHING = ("patch_estimate", "patch_targets")
 UPDATE_TOOLS = ("pending_updates", "security_updates", "package_search", *PATCHING)
 MUTATING_TOOLS = ("patch_targets", "reboot_targets", "scan_targets")
+#: The score of a call that the grammar has read; that of any other call from a message is lower.
+EXACT = 1.0
 #: Rows of a ranking.
 TOP = 5
 
@@ -36,8 +38,6 @@ def to_call(view: FleetView, tool: str, clause: Clause, given: Mapping[str, Any]
         found.pop("status", None)  # as in "if pve1 goes down"
     if "system" in found.get("columns", ()) and not search("{by_status}", text):
         found.pop("status", None)  # as in "what OS are they running"
-    if tool in MUTATING_TOOLS:
-        _check_time(tool, text, found)
     if tool == "guest_metrics" and not found.get("targets"):
         found.setdefault("kind", "host" if search(r"cluster|fleet|swap\w*", text) else "guest")
         found.setdefault("limit", None if BOUNDS.keys() & found.keys() or search("all|each|every", text) else TOP)
@@ -52,7 +52,7 @@ def to_call(view: FleetView, tool: str, clause: Clause, given: Mapping[str, Any]
             math.ceil(found["days"]), next(item.le for item in fields["days"].metadata if hasattr(item, "le"))
         )
     arguments = {key: value for key, value in found.items() if value not in (None, [], "")}
-    score = 0.6 if clause.unknown else 0.8 if clause.intent is None or clause.intent.weak else 1
+    score = 0.8 if clause.intent is None or clause.intent.weak else 0.9
     return ToolCall(tool=tool, arguments=arguments, score=score)
 
 
@@ -70,9 +70,22 @@ def explain_unknown(view: FleetView, tool: str, clause: Clause) -> None:
             raise missing("guest or host", word, {target.name for target in view.targets})
 
 
-def unused_words(clause: Clause) -> list[str]:
-    """Return the words of a request for a change that its plan would not follow."""
-    return without("{in_request}", start_time.PARTS.sub("", clause.text)).split()
+def sort_words(clause: Clause, intent: Intent, calls: Sequence[ToolCall]) -> tuple[list[str], list[str]]:
+    """Return the words of a clause that its calls account for, and the words and names that they leave out."""
+    taken = {key: value for call in calls for key, value in call.arguments.items()}
+    if taken.keys() & {"text", "issue"}:
+        return clause.text.split(), []
+    used = accounted_for(intent, taken, clause.text) - set(clause.unknown)
+    copied = {*taken.get("packages", ()), *taken.get("when", "").split()}
+    words = [word for word in clause.text.split() if not (word.isupper() or is_filler(word) or word in copied)]
+    lost = {"packages", "storages", "exclude", *NAMES} - taken.keys() - ({"targets"} if "nodes" in taken else set())
+    names = [name for key in sorted(lost) for name in clause.arguments.get(key, ()) if name not in used]
+    left_out = [
+        *(word for word in words if word not in used),
+        *names,
+        *(word for word in clause.unknown if " " in word),
+    ]
+    return [word for word in words if word in used], list(dict.fromkeys(left_out))
 
 
 def _guests_on_nodes(view: FleetView, tool: str, clause: Clause, found: dict[str, Any]) -> dict[str, Any]:
@@ -88,15 +101,3 @@ def _guests_on_nodes(view: FleetView, tool: str, clause: Clause, found: dict[str
     if clusters := [host.cluster for host in hosts.values() if host.cluster and host.ref != host.name]:
         found["clusters"] = clusters
     return found | {"targets": [name for name in found["targets"] if name not in hosts]}
-
-
-def _check_time(tool: str, text: str, arguments: Mapping[str, Any]) -> None:
-    """Refuse a time or condition that would otherwise be dropped, so that the work would start at once."""
-    vague = search("{vague_time}", re.sub("window WINDOW|WINDOW( maintenance)? window", "", text))
-    if tool != "patch_targets" and (vague or "window" in arguments or arguments.get("when", "now") != "now"):
-        raise ValidationFailed("I can propose a reboot or dry run only for now. Try 'patch NAME tonight and reboot'.")
-    if sum(bool(start_time.PARTS.search(part)) for part in re.split("GUEST|HOST|GROUP", text)) > 1:
-        raise ValidationFailed("A plan has one start time. Ask for each time separately.")
-    if vague:
-        advice = "Say 'now', 'tonight', 'saturday at 02:00' or 'in window NAME'; for repeats use 'nanny-ops schedule'."
-        raise ValidationFailed(f"I cannot turn '{vague[0]}' into a start time. {advice}")

@@ -7,7 +7,7 @@ from typing import Any
 
 from nanny_ops.control.assistant import intent, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView
-from nanny_ops.control.assistant.intent import WORD, Intent, search
+from nanny_ops.control.assistant.intent import RANGE, REFUSALS, WORD, Intent, search
 from nanny_ops.control.assistant.quantity import UNIT, quantities
 from nanny_ops.control.assistant.target_filter import Filter, labels_of
 from nanny_ops.control.assistant.tools.inventory import addresses_of
@@ -26,7 +26,8 @@ _REWRITES = {
     r"\b(is|are|was|were|do|does|did|has|have|would|could|should)n'?t\b": r"\1 not",
     r"\b(what|how|where|who|there|that)'?s\b": r"\1 is",
     r"'(?:s|re|ve|d|ll|m)\b": "",
-    r"\bvirtual machine": "vm",
+    r"\bvirtual machine|\bqm\b": "vm",
+    r"\bpct\b": "ct",
     r"\bneither (.{1,80}?),? nor\b": r"no \1 and no",
     r"\bnon[- ](?=\w)": "not ",
     r"\b(?:please|pls|kindly|(?<!to )go ahead and)\b": "",
@@ -41,19 +42,7 @@ _EXCEPT = r"except|excluding|but(?! only)|apart from|other than|besides|skip\w*|
 #: What negates the name that follows it, as in "not tagged prod".
 _NOT = r"(?:not(?: running| run| tagged with|(?: (?:on|in|the|tagged|tag|node|pool|cluster))*)|without(?: the)? tag)"
 _GUEST_NOUNS = frozenset({"guest", "vm", "ct", "container", "lxc", "vmid"})
-_NAME_MARKERS = _GUEST_NOUNS | {
-    "node",
-    "host",
-    "named",
-    "called",
-    "on",
-    "investigate",
-    "patch",
-    "reboot",
-    "except",
-    "is",
-    "does",
-}
+_NAME_MARKERS = _GUEST_NOUNS | {"node", "host", "named", "called", "on", "investigate", "patch", "except", "is", "does"}
 _LABELS = {"tag": "tags", "tagged": "tags", "pool": "pools", "cluster": "clusters"}
 _KINDS = {
     "lxc": r"containers?|lxcs?|cts?",
@@ -100,13 +89,11 @@ class Reader:
         text = question[:MAX_QUESTION].lower()
         for pattern, replacement in _REWRITES.items():
             text = re.sub(pattern, replacement, text)
+        text = re.sub(rf"{RANGE}(?! ?(?:{UNIT})\b)", lambda found: " ".join(self.vmids(found)) or found[0], text)
         pieces = ["", *_BOUNDARY.split(text, MAX_PIECES)]
         sources: list[str] = []
         found: list[Clause] = []
-        for joint, typed in zip(pieces[::2], pieces[1::2], strict=True):
-            # In the list of a command, a guest named "backup" is not a question about backups.
-            is_listed = found and search("{commands}", found[-1].text) and typed.strip() in self._view.names
-            piece = f" named {typed}" if is_listed and intent.is_known_word(typed.strip()) else typed
+        for joint, piece in zip(pieces[::2], pieces[1::2], strict=True):
             clause = self._read(piece, joint)
             if not clause.text:
                 continue
@@ -175,7 +162,7 @@ class Reader:
         value += f" {after}" if argument == "os" and _RELEASE.fullmatch(after) else ""
         if argument == "window":
             clause.arguments[argument] = value
-        elif excluding:
+        elif excluding or (argument, before) == ("packages", "without"):
             self._exclude(clause, argument, value)
         else:
             clause.add(argument, value)
@@ -199,14 +186,15 @@ class Reader:
 
     def _label(self, before: str, word: str, after: str) -> tuple[str, str, str] | None:
         """Resolve a word next to "tag", "pool", "cluster", "window" or "storage"."""
-        if "window" in {before, after} and word in self._windows:
-            return "window", self._windows[word], "WINDOW"
-        if ("storage" in {before, after} or (before, after) == ("is", "on")) and word in self._labels["storages"]:
+        if "window" in {before, after} and word in self.windows:
+            return "window", self.windows[word], "WINDOW"
+        is_storage = "storage" in {before, after} or after == "full" or (before, after) in {("is", "on"), ("is", "")}
+        if is_storage and word in self.labels["storages"]:
             return "storages", word, "STORAGE"
         for argument in filter(None, (_LABELS.get(before), _LABELS.get(after))):
-            if word in self._labels[argument] or (before in {"tag", "tagged"} and not intent.is_known_word(word)):
+            if word in self.labels[argument] or (before in {"tag", "tagged"} and not intent.is_known_word(word)):
                 return argument, word, "GROUP"
-        if word in self._labels["tags"] and search("guests|vms|containers|servers|machines", after):
+        if word in self.labels["tags"] and search("guests|vms|containers|servers|machines", after):
             return "tags", word, "GROUP"
         return None
 
@@ -238,13 +226,13 @@ class Reader:
         return self._other_names[word]
 
     def _look_up(self, word: str) -> tuple[str, str, str] | None:
-        if word in SYSTEMS - {"windows"} or (word == "windows" and not self._windows):
+        if word in SYSTEMS - {"windows"} or (word == "windows" and not self.windows):
             return "os", word, "GROUP" if word != "windows" else word
         if word in FAMILIES:
             return "packages", word, word if word == "kernel" else "PACKAGE"
         if intent.is_known_word(word) or word.isdecimal() or "*" in word:
             return None
-        for argument, known in self._labels.items():
+        for argument, known in self.labels.items():
             if name := next(
                 (name for name in (word, {"production": "prod", "prod": "production"}.get(word)) if name in known), None
             ):
@@ -253,17 +241,26 @@ class Reader:
             return "targets", owners[0].ref, "GUEST" if owners[0].vmid else "HOST"
         if expand(self._view, [word]):
             return "packages", word, "PACKAGE"
-        numbered = re.compile(rf"{re.escape(word)}[-_\d]", re.IGNORECASE)
-        is_prefix = word.isalpha() and any(numbered.match(target.name) for target in self._view.targets)
-        return ("targets", f"{word}[-_0-9]*", "GROUP") if is_prefix else None
+        return ("targets", f"{word}[-_0-9]*", "GROUP") if self.numbered(word) else None
+
+    def vmids(self, span: re.Match[str]) -> list[str]:
+        """Return the VMIDs that exist in a match of ``RANGE``."""
+        return [str(item.vmid) for item in self._view.targets if int(span[1]) <= (item.vmid or -1) <= int(span[2])]
+
+    def numbered(self, word: str) -> list[str]:
+        """Return the hosts and guests whose names continue a word with a number or a dash, as web1 does "web"."""
+        pattern = re.compile(rf"{re.escape(word)}[-_\d]", re.IGNORECASE)
+        return [target.ref for target in self._view.targets if word.isalpha() and pattern.match(target.name)]
 
     @cached_property
-    def _labels(self) -> dict[str, set[str]]:
+    def labels(self) -> dict[str, set[str]]:
+        """Return the lower-case names of clusters, tags, pools and storages, by the argument that takes them."""
         found = {f"{noun}s": labels_of(self._view, noun) for noun in ("cluster", "tag", "pool")}
         return found | {"storages": {item.name.lower() for item in self._view.storages}}
 
     @cached_property
-    def _windows(self) -> dict[str, str]:
+    def windows(self) -> dict[str, str]:
+        """Return the names of the maintenance windows by their lower-case form."""
         found, _ = windows.page(self._view.tx, self._view.person.teams, 1000, 0, "")
         return {item.name.lower(): item.name for item in found}
 
@@ -272,7 +269,7 @@ def _can_merge(first: Clause, second: Clause) -> bool:
     tool = first.intent.tools[0] if first.intent and first.intent.tools else ""
     if tool in {"start_investigation", "tell_investigation", "runbook_search"}:  # the rest describes the problem
         return True
-    if tool == "patch_targets" and search("{patch_option}", second.text):
+    if first.intent and first.intent.reply in REFUSALS:  # the rest belongs to the request
         return True
     if second.intent is None or second.intent.reply == "thanks" or search("^({size})", second.text):
         return True

@@ -14,7 +14,7 @@ from nanny_ops.control.assistant.call_arguments import (
     pick,
     to_call,
 )
-from nanny_ops.control.assistant.clause import Clause
+from nanny_ops.control.assistant.clause import MAX_QUESTION, Clause
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.intent import search
 from nanny_ops.control.assistant.run_state import PREVIOUS, Memory
@@ -45,7 +45,7 @@ class FollowUp:
     def completed(self, message: str) -> str:
         """Return the last question with the name that the assistant has asked for, or else the message."""
         name, unresolved = message.strip(" .!?"), self.memory.unresolved
-        if unresolved is None or name.lower() not in self.view.names:
+        if unresolved is None or len(self.memory.question) >= MAX_QUESTION or name.lower() not in self.view.names:
             return message
         gap = rf"(?<![\w-]){re.escape(unresolved)}(?![\w-])" if unresolved else r"\W*$"
         return re.sub(gap, lambda _: f" {name}", self.memory.question, count=1, flags=re.IGNORECASE)
@@ -76,11 +76,13 @@ class FollowUp:
         if changes is None:
             return []
         for call in self.memory.calls:
-            kept = call.arguments
+            kept, tool = call.arguments, call.tool.replace("patch_targets", "patch_estimate")
+            if tool in MUTATING_TOOLS:  # only the grammar plans a change
+                return []
             if NAMES & changes.keys() and kept.get("targets") != [PREVIOUS] and not search("only", clause.text):
                 kept = pick(kept, kept.keys() - NAMES - ({"kind"} if "GUEST" in clause.text else set()))
             merged = kept | changes | {"exclude": [*kept.get("exclude", []), *changes.get("exclude", [])]}
-            calls.append(to_call(self.view, call.tool, clause, merged))
+            calls.append(to_call(self.view, tool, clause, merged))
         return calls
 
     def inherited(self, clause: Clause, tool: str) -> dict[str, Any]:
@@ -109,8 +111,7 @@ class FollowUp:
         if search("{again}", text):
             return {}
         is_fragment = search("{fragment}", text) or not search("{asks}|is|are", text)
-        restricts = self.last.tool in PATCHING and search("^only|only$", text)
-        is_vague = tools in (None, ["inventory_search"], ["package_search"]) or restricts
+        is_vague = tools in (None, ["inventory_search"], ["package_search"])
         return clause.arguments if is_fragment and is_vague and clause.arguments and not clause.unknown else None
 
     def _referent(self, clause: Clause, tool: str) -> dict[str, Any]:
@@ -121,7 +122,7 @@ class FollowUp:
             clause.arguments["nodes"] = [self.view.find(name)[0].node for name in clause.arguments.pop("targets")]
         is_one = len(named) == 1 and named[0].lower() in self.view.names and not search(_PLURAL, text)
         # Patching selects by pending updates itself, and must know the targets whose updates are unknown.
-        is_same = tool in (*PATCHING, "scan_targets") and last.tool in UPDATE_TOOLS and named != [PREVIOUS]
+        is_same = tool in PATCHING and last.tool in UPDATE_TOOLS and named != [PREVIOUS]
         if is_one or (is_same and not ordinal and not last.arguments.get("invert")):
             return pick(last.arguments, SELECTION)
         if self.calls:
@@ -131,7 +132,7 @@ class FollowUp:
             subjects = subjects[_ORDINALS[ordinal[1]] :][:1]
         elif last.tool in {"guest_metrics", "cost_estimator"} and not search(_PLURAL, text):
             subjects = subjects[:1]
-        if not subjects and (tool in MUTATING_TOOLS or search(_PLURAL, text)):
+        if not subjects and search(_PLURAL, text):
             raise ValidationFailed("The last answer named no host or guest. Which one do you mean?")
         return {"targets": subjects} if subjects else {}
 
@@ -139,6 +140,4 @@ class FollowUp:
 def _refers_back(clause: Clause) -> bool:
     """Return whether a clause points to an earlier one; "guests with more than they need" does not."""
     pronoun = search("{pronoun}", clause.text)
-    if pronoun and not search("{guest}|{node}|anything|everything", clause.text[: pronoun.start()]):
-        return True
-    return bool(clause.intent and clause.intent.continues)
+    return bool(pronoun and not search("{guest}|{node}|anything|everything", clause.text[: pronoun.start()]))

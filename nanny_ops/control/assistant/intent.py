@@ -3,6 +3,7 @@
 import difflib
 import re
 import tomllib
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from functools import cache, lru_cache
 from importlib.resources import files
@@ -12,13 +13,18 @@ from msgspec import convert
 
 #: A name or word; dots, colons and the like count only inside it.
 WORD = re.compile(r"[\w*]+(?:[-.:/+][\w*]+|-\*)*")
+#: A range of VMIDs.
+RANGE = r"\b(\d{3,9})(?: to | through | ?- ?|\.\.)(\d{3,9})\b"
+#: The replies to a request for a change that the grammar has not accepted.
+REFUSALS = ("change", "unsupported")
 NEGATION = r"no|not|without|never|lack\w*|missing"
+_KEYWORD = r"(?<![\\a-z])[a-z]{2,}"
 _SUFFIX = re.compile(r"(?:s|es|d|ed|ing|ly|er|est)$")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Intent:
-    """An entry of ``intents.toml``; with ``continues`` it only makes sense after a question about updates."""
+    """An entry of ``intents.toml``."""
 
     all: list[str]
     unless: str = ""
@@ -27,17 +33,19 @@ class Intent:
     opposite: str | None = None
     reply: str = ""
     weak: bool = False
-    continues: bool = False
 
 
 _TABLE = tomllib.loads(files(__package__).joinpath("intents.toml").read_text())
 REPLIES: dict[str, str] = _TABLE["replies"]
+NEAREST: dict[str, str] = _TABLE["nearest"]
 INTENTS = convert(_TABLE["intent"], list[Intent])
 _PATTERNS = " ".join([*_TABLE["terms"].values(), *_TABLE["flags"], *(text for item in INTENTS for text in item.all)])
-#: Words that patterns name in full and by their beginning, and those that say nothing about the subject.
-_KEYWORDS = set(re.findall(r"(?<![\\a-z])[a-z]{2,}", _PATTERNS + " " + _PATTERNS.replace("s?", "")))
+#: Words that patterns name in full, and by their beginning.
+_KEYWORDS = set(re.findall(_KEYWORD, _PATTERNS + " " + _PATTERNS.replace("s?", "")))
 _STEMS = tuple(re.findall(r"(?<![\\a-z])([a-z]{4,})(?:\\w|\[)", _PATTERNS))
-_COMMON = set(files(__package__).joinpath("words.txt").read_text().split())
+#: Words that any question may have, and further words that are no names but are reported if an answer leaves them out.
+_FILLERS, _OTHERS = (set(part.split()) for part in files(__package__).joinpath("words.txt").read_text().split("\n\n"))
+_KNOWN = _FILLERS | _OTHERS | _KEYWORDS | set(re.findall(_KEYWORD, " ".join(_TABLE["accounted_for"].values())))
 _SPELLING_WORDS: list[str] = sorted(
     _KEYWORDS - set(_STEMS) | {"updates", "patches", "security", "backups", "reboot", "quorum", "which", "vulnerable"}
 )
@@ -58,9 +66,9 @@ def search(pattern: str, text: str) -> re.Match[str] | None:
     return _compile(pattern).search(text) if pattern else None
 
 
-def without(pattern: str, text: str) -> str:
-    """Return a text without the whole words that match a pattern."""
-    return _compile(pattern).sub("", text)
+def nearest(text: str) -> str:
+    """Return the command that comes nearest to a request, if there is one."""
+    return next((advice for pattern, advice in NEAREST.items() if search(pattern, text)), "")
 
 
 def match(text: str) -> Intent | None:
@@ -84,14 +92,34 @@ def arguments(intent: Intent | None, text: str) -> dict[str, Any]:
     return found | (intent.arguments if intent else {})
 
 
+def accounted_for(intent: Intent, taken: Collection[str], text: str) -> set[str]:
+    """Return the words of a clause that ask for an intent's tools, or for the arguments that these have taken."""
+    tools, keys = set(intent.tools), {"*", *intent.tools, *taken}
+    patterns = [part for item in INTENTS if tools & set(item.tools) for part in item.all]
+    named = set(re.findall(_KEYWORD, " ".join(map(expand, patterns))))
+    patterns += [NEGATION, intent.opposite] if intent.opposite is not None else []
+    patterns += [flag for flag, values in _TABLE["flags"].items() if values.keys() & keys]
+    patterns += [words for names, words in _TABLE["accounted_for"].items() if keys & set(names.split())]
+    matched = {word for part in patterns for found in _compile(part).finditer(text) for word in found[0].split()}
+    return matched | {word for word in text.split() if _is_among(word, named)}
+
+
+def is_filler(word: str) -> bool:
+    """Return whether a word says nothing about the subject of a question."""
+    return _is_among(word, _FILLERS)
+
+
+def _is_among(word: str, words: Collection[str]) -> bool:
+    stem = _SUFFIX.sub("", word)
+    return any(form in words for form in (word, stem, f"{stem}e"))
+
+
 @lru_cache(4096)
 def is_known_word(word: str) -> bool:
     """Return whether a lower-case word belongs to the vocabulary of questions."""
     if "-" in word or "/" in word:
         return word == "i/o" or all(is_known_word(part) for part in re.split("[-/]", word))
-    stem = _SUFFIX.sub("", word)
-    listed = any(form in _COMMON or form in _KEYWORDS for form in (word, stem, f"{stem}e"))
-    return listed or (word.isalpha() and (word.startswith(_STEMS) or match(word) is not None))
+    return _is_among(word, _KNOWN) or (word.isalpha() and (word.startswith(_STEMS) or match(word) is not None))
 
 
 @lru_cache(1024)

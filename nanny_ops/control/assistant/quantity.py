@@ -20,8 +20,6 @@ BOUNDS = {
     "at_least": [rf"at least {_AMOUNT}", rf"{_AMOUNT}{_OF} or more", _EXACT],
     "at_most": [rf"(?:at most|up to) {_AMOUNT}", rf"{_AMOUNT}{_OF} or (?:less|fewer)", _EXACT],
 }
-#: Every argument that a number in a clause can become.
-NUMERIC = frozenset({*BOUNDS, "days", "cores", "memory_gib", "disk_gib", "max_price"})
 
 
 def quantities(text: str) -> dict[str, Any]:

@@ -4,7 +4,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from nanny_ops.control.assistant.run_state import RunState
+from nanny_ops.control.assistant import registry
+from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
+from nanny_ops.control.assistant.tool import join_first
 from nanny_ops.protocol.assistant import Action, Evidence, Recommendation, Report, ToolResult, Triage
 from nanny_ops.protocol.package_list import plain
 
@@ -31,6 +33,8 @@ def write(state: RunState) -> Report:
         ]
         parts.append("Plan (nothing is changed until an operator approves it):\n\n" + "\n".join(map(_step, steps)))
     gaps = list(dict.fromkeys(found.reason for found in state.findings if found.status in {"partial", "failed"}))
+    if state.evidence and not state.calls:
+        parts.append(escape(f"Read as: {' '.join(dict.fromkeys(map(_reading, state.evidence)))}"))
     parts += [escape(note) for note in (*triage.notes, *(f"This answer is incomplete. {gap}" for gap in gaps))]
     if sources := list(_sources(list(shown.values()))):
         parts.append(f"Sources: {'; '.join(sources)}")
@@ -71,6 +75,17 @@ def escape(text: str) -> str:
     return re.sub(
         r"\\(?=[\\<(:|])|<(?=[\w/!?])|(?<=\])[(:]", r"\\\g<0>", "\n".join(map(plain, text.expandtabs(4).splitlines()))
     )
+
+
+def _reading(evidence: Evidence) -> str:
+    """Return the purpose of a call's tool, and the arguments that the question was taken to mean."""
+    purpose = re.split(r"[;.\n]", registry.find(evidence.tool).run.__doc__ or "")[0]
+    terms = [
+        f"{_heading(key)}: {join_first(value) if isinstance(value, list) else _cell(value)}"
+        for key, value in evidence.arguments.items()
+        if key not in {"text", "issue"} and value != [PREVIOUS]
+    ]
+    return f"{purpose} ({'; '.join(terms)})." if terms else f"{purpose}."
 
 
 def _heading(name: str) -> str:

@@ -56,9 +56,10 @@ def _read(text: str, now: datetime) -> datetime:
     named = [number for number, name in enumerate(WEEKDAYS) if name in text] or (
         [5, 6] if "weekend" in text else range(7)
     )
-    days = [today + timedelta(days=ahead) for ahead in range(1 if "next" in text else -1, 9)]
+    last = 0 if re.search("today|tonight|this (morning|afternoon|evening)", text) else 8
+    days = [today + timedelta(days=ahead) for ahead in range(1 if "next" in text else -1, last + 1)]
     earliest = today if text in {"tonight", "overnight"} else now
-    return next(day + time for day in days if day.weekday() in named and day + time > earliest)
+    return next((day + time for day in days if day.weekday() in named and day + time > earliest), today)
 
 
 def _time_of_day(text: str) -> timedelta:
@@ -73,4 +74,6 @@ def _time_of_day(text: str) -> timedelta:
         hour = hour % 12 + (12 if found[3] == "pm" else 0)
     elif ("night" in text and 7 <= hour <= 12) or (re.search("evening|afternoon", text) and hour < 12):
         hour += 12
+    if ("morning" in text and hour >= 12) or (re.search("evening|afternoon", text) and hour < 12):
+        raise ValueError(text)
     return timedelta(hours=hour + (24 if "night" in text and hour < 12 else 0), minutes=minute)

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from nanny_ops.control.assistant import registry, reporting, triage
+from nanny_ops.control.assistant.call_arguments import MUTATING_TOOLS
 from nanny_ops.control.assistant.clause import MAX_QUESTION
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.model_advice import ModelAdvice
@@ -80,12 +81,17 @@ def completed_result(state: RunState) -> dict[str, Any]:
 
 
 async def _triage(context: Context, state: RunState, advice: ModelAdvice) -> Triage:
-    def understand(tx: Tx) -> Triage:
-        return triage.plan_calls(FleetView(tx, context.person, context.settings, context.clock()), state)
+    def view(tx: Tx) -> FleetView:
+        return FleetView(tx, context.person, context.settings, context.clock())
 
     context.person.allow("read")
-    found = await retry(lambda: context.database.read(understand))
+    found = await retry(lambda: context.database.read(lambda tx: triage.plan_calls(view(tx), state)))
     if found.confidence_score < CONFIDENT and (calls := await advice.choose_tools()):
+        # A model may overlook a word as well, and nothing would show it.
+        if changes := [call.tool for call in calls if call.tool in MUTATING_TOOLS]:
+            if "unresolved" in found.entities:
+                return found
+            return await context.database.read(lambda tx: triage.refuse_change(view(tx), state, changes[0]))
         return replace(triage.from_calls(calls, state.question), entities=found.entities, provider=advice.model)
     return replace(found, notes=[*found.notes, advice.failure]) if advice.failure else found
 
@@ -157,15 +163,19 @@ async def _report(state: RunState, advice: ModelAdvice) -> Report:
 def _remember(state: RunState) -> Memory:
     plan, old = state.results.triage or Triage(), state.memory
     if not state.evidence:
+        # After a refused request, "do it" and "them" must not reach back to the answer before it.
         return replace(
             old,
+            calls=[replace(call, score=0) for call in old.calls],
+            subjects=[],
             question=state.question[:MAX_QUESTION],
             unresolved=next(iter(plan.entities.get("unresolved", [])), None),
         )
+    last = state.evidence[-1].result
     investigations = [key for item in state.evidence if (key := item.result.figures.get("investigation_id"))]
     return Memory(
         question=state.question[:MAX_QUESTION],
         calls=plan.tool_recommendations,
-        subjects=state.found_by(state.evidence),
+        subjects=state.found_by(state.evidence) or (last.unknown if last.status == "insufficient_data" else []),
         investigation_id=investigations[-1] if investigations else old.investigation_id,
     )

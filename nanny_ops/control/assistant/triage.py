@@ -1,5 +1,6 @@
 """The first step: turn a question, and what was asked before, into calls of tools."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
@@ -9,18 +10,17 @@ from nanny_ops.control.assistant.call_arguments import (
     MUTATING_TOOLS,
     NAMES,
     SELECTION,
-    UPDATE_TOOLS,
     explain_unknown,
     pick,
+    sort_words,
     to_call,
-    unused_words,
 )
+from nanny_ops.control.assistant.change_request import ChangeRequest
 from nanny_ops.control.assistant.clause import MAX_QUESTION, Clause, Reader
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.follow_up import FollowUp
-from nanny_ops.control.assistant.intent import REPLIES, Intent, search
-from nanny_ops.control.assistant.quantity import NUMERIC
-from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
+from nanny_ops.control.assistant.intent import REFUSALS, REPLIES, Intent, is_filler, nearest, search
+from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.assistant.tool import join_first
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, Triage
@@ -37,16 +37,32 @@ def plan_calls(view: FleetView, state: RunState) -> Triage:
     except (NotFound, ValidationFailed) as error:
         unresolved = error.details.get("name", "")
         return Triage(reply=error.message, confidence_score=0.5, entities={"unresolved": [unresolved]})
-    notes = list(dict.fromkeys(planner.notes))
+    notes, longer = list(dict.fromkeys(planner.notes)), state.references.get("user_request")
+    is_change = any(call.tool in MUTATING_TOOLS for call in planner.calls)
+    # The API's longer form of a request may have a condition that the short one lacks.
+    if longer and (is_change or not (planner.calls or notes)):
+        others = pick(state.references, state.references.keys() - {"user_request"})
+        return plan_calls(view, replace(state, question=longer, references=others))
     if planner.calls:
-        notes = [REPLIES["partly"] if note == REPLIES["unknown"] else note for note in notes]
+        is_quoted = any(call.arguments.keys() & {"text", "issue"} for call in planner.calls)
+        notes += (
+            [f"Left out of the question: {_quoted(planner.left_out)}."] if planner.left_out and not is_quoted else []
+        )
         return replace(from_calls(planner.calls, state.question), notes=notes, entities=_entities(view, planner.calls))
-    if notes and REPLIES["unknown"] not in notes:
+    if notes:
         return Triage(reply=notes[0], confidence_score=1)
-    if "user_request" in state.references:  # the API's longer form of the question
-        others = dict(state.references)
-        return plan_calls(view, replace(state, question=others.pop("user_request"), references=others))
-    return Triage(category="knowledge", confidence_score=0.5) if state.references else Triage(reply=REPLIES["unknown"])
+    words = f" I could not place {_quoted(planner.left_out)}." if planner.left_out else ""
+    unknown = Triage(reply=REPLIES["unknown"].format(words=words))
+    return Triage(category="knowledge", confidence_score=0.5) if state.references else unknown
+
+
+def refuse_change(view: FleetView, state: RunState, tool: str) -> Triage:
+    """Return the reply to a message that only a model has taken for a request to call a tool that changes something."""
+    try:
+        refusal = ChangeRequest(view, Reader(view), state.memory, state.question).refusal()
+    except (NotFound, ValidationFailed) as error:
+        refusal = error.message
+    return Triage(reply=f"{refusal} {nearest(tool.removesuffix('_targets'))}", confidence_score=1)
 
 
 def from_calls(calls: Sequence[ToolCall], question: str) -> Triage:
@@ -71,7 +87,8 @@ class _Planner:
     def __init__(self, view: FleetView, state: RunState) -> None:
         self.calls: list[ToolCall] = []
         self.notes: list[str] = []
-        self._view, self._state = view, state
+        self.left_out: list[str] = []
+        self._view, self._state, self._reader = view, state, Reader(view)
         self._earlier = FollowUp(view, state.memory, self.calls)
         self._question = self._earlier.completed(state.question.strip())
 
@@ -80,7 +97,9 @@ class _Planner:
         if body and search("logs?|journal|syslog|output|lines", head[:MAX_QUESTION].lower()):
             self.calls.append(ToolCall(tool="log_analyzer", arguments={"text": body.replace("```", "")}))
             return
-        clauses = Reader(self._view).clauses(self._question)
+        request = ChangeRequest(self._view, self._reader, self._state.memory, self._question)
+        self.calls += request.calls()
+        clauses = [] if self.calls else self._reader.clauses(self._question)
         if clauses:
             self.calls += self._earlier.to_investigation(clauses[0], self._question)
         if len(clauses) == 1 and not self.calls:
@@ -91,72 +110,49 @@ class _Planner:
             is_list = following.joint in {"and", "or"} and not search("{asks}|{commands}", following.text)
             if is_list and not SELECTION & clause.arguments.keys():  # "CPU and memory of web1"
                 clause.arguments |= pick(following.arguments, NAMES)
-            if clause.intent is None or clause.intent.reply:
-                self.notes.append(REPLIES[clause.intent.reply if clause.intent else "unknown"])
+            if clause.intent is None:
+                self.left_out += [word for word in clause.text.split() if not (is_filler(word) or word.isupper())]
+            elif clause.intent.reply:
+                self.notes.append(self._reply(clause, clause.intent.reply, request))
             else:
                 self._plan_clause(clause, clause.intent)
         if self.calls and len(self._question) > MAX_QUESTION:
             self.notes.append(f"Only the first {MAX_QUESTION} characters were read as the question.")
 
     def _plan_clause(self, clause: Clause, intent: Intent) -> None:
-        tools = self._follow_up_tools(clause, intent.tools) if intent.continues else intent.tools
-        if self._earlier.last.tool in UPDATE_TOOLS and search("(would|will) (it|that|this) cost$", clause.text):
-            tools = ["patch_estimate"]
-        if not tools or not self._is_answerable(clause, tools[-1], weak=intent.weak):
-            return
-        arguments = self._earlier.inherited(clause, tools[0]) | clause.arguments
-        is_aimed = (NAMES | {"kind", "packages", "security_only"}) & arguments.keys() or intent.continues
-        is_aimed = is_aimed or (
-            self._earlier.last.tool in UPDATE_TOOLS and search("them|th[eo]se", clause.text) is not None
-        )
-        if tools[0] in (*MUTATING_TOOLS, "start_investigation") and not (
-            is_aimed or search("{everything}", clause.text)
-        ):
+        explain_unknown(self._view, intent.tools[-1], clause)
+        arguments = self._earlier.inherited(clause, intent.tools[0]) | clause.arguments
+        if intent.tools == ["start_investigation"] and not (NAMES | {"kind"}) & arguments.keys():
             raise ValidationFailed("Which host or guest do you mean?")
+        calls = [to_call(self._view, tool, clause, self._texts(tool, clause) | arguments) for tool in intent.tools]
+        used, left_out = sort_words(clause, intent, calls)
+        self.left_out += left_out
+        # Words that are left out may be the real subject, and a first word the verb of a request.
+        outweighed = sum(not search("{period}", word) for word in left_out) >= len(used)
+        if left_out and (intent.weak or outweighed or clause.text.split()[0] in left_out):
+            return
         if clause.advisories:
             shown = "updates of the named software" if "packages" in arguments else "security updates of any package"
             self.notes.append(f"I cannot look up {join_first(clause.advisories)}, so this covers pending {shown}.")
-        calls = []
-        for tool in tools:
-            chained = {"targets": [PREVIOUS]} if tool in MUTATING_TOOLS and tool != tools[0] else {}
-            calls.append(to_call(self._view, tool, clause, self._texts(tool, clause) | arguments | chained))
-        self.calls += [call for call in self._checked(clause, calls) if call not in self.calls]
+        self.calls += [replace(call, score=0.6) if left_out else call for call in calls if call not in self.calls]
 
-    def _checked(self, clause: Clause, calls: list[ToolCall]) -> list[ToolCall]:
-        """Refuse a change that would leave out a condition, and note a number that no tool takes."""
-        if calls[-1].tool in MUTATING_TOOLS:
-            _refuse_change(unused_words(clause))
-        elif "limit" not in clause.arguments and (number := search(r"(?!1\b)\d[\d.]*\w*", clause.text)):
-            taken = {name for call in calls for name in call.arguments}
-            if not taken & {*NUMERIC, "hours", "failures", "when", "text", "issue"}:
-                self.notes.append(f"I could not apply '{number[0]}', and answered without it.")
-                return [replace(call, score=0.6) for call in calls]
-        return calls
+    def _reply(self, clause: Clause, name: str, request: ChangeRequest) -> str:
+        if name == "change":
+            return f"{request.refusal()} {REPLIES['two_steps'] if self.calls else self._nearest(clause)}".strip()
+        return f"{REPLIES[name]} {self._nearest(clause) if name in REFUSALS else ''}".strip()
 
-    def _follow_up_tools(self, clause: Clause, tools: list[str]) -> list[str]:
-        """Return the tools of a clause like "do it", whose meaning depends on what came before."""
-        last, acts = self._earlier.last.tool, tools == ["patch_targets"]
-        if acts and last in MUTATING_TOOLS and not clause.arguments:
-            self.notes += [] if self.calls else [REPLIES["approval"]]
-        elif last in UPDATE_TOOLS or {"packages", "security_only"} & clause.arguments.keys():
-            return tools
-        elif acts and last == "reboot_required":
-            return ["reboot_targets"]
-        else:
-            self.notes.append(REPLIES["unsupported" if last and acts else "unknown"])
-        return []
-
-    def _is_answerable(self, clause: Clause, tool: str, *, weak: bool) -> bool:
-        """Return whether a clause can be answered despite unknown words. Raises NotFound, ValidationFailed."""
-        explain_unknown(self._view, tool, clause)
-        if tool in MUTATING_TOOLS:
-            _refuse_change(clause.unknown)
-        words = _quoted(clause.unknown)
-        if words and (weak or 2 * len(clause.unknown) > len(clause.text.split())):
-            self.notes.append(REPLIES["unknown"])
-            return False
-        self.notes += [f"I did not understand {words}, and answered without it."] if words else []
-        return True
+    def _nearest(self, clause: Clause) -> str:
+        """Return the command that comes nearest to a refused request, with a name where the request has only one."""
+        advice, names = nearest(clause.text), clause.arguments.get("targets", [])
+        excepted = [word.removeprefix("except ") for word in clause.unknown if word.startswith("except ")]
+        named = [target for name in names for target in self._view.names.get(name.lower(), [])]
+        for placeholder, values in (
+            ("GUEST", [str(target.vmid) for target in named if target.vmid]),
+            ("NODE", [target.name for target in named if target.is_node]),
+            ("PACKAGE", [*clause.arguments.get("packages", []), *excepted]),
+        ):
+            advice = advice.replace(placeholder, shlex.quote(values[0])) if len(values) == 1 else advice
+        return advice
 
     def _texts(self, tool: str, clause: Clause) -> dict[str, Any]:
         """Return the arguments that come from the whole message or the thread."""
@@ -167,13 +163,7 @@ class _Planner:
 
 
 def _quoted(words: Sequence[str]) -> str:
-    return join_first([f"'{word[:40]}'" for word in dict.fromkeys(words)])
-
-
-def _refuse_change(words: Sequence[str]) -> None:
-    if words:
-        advice = "Try 'patch NAME tonight', or use 'nanny-ops rollout' for more options."
-        raise ValidationFailed(f"I did not understand {_quoted(words)}, so I propose nothing. {advice}")
+    return join_first([f"'{word[:40]}'" for word in dict.fromkeys(words)], 20)
 
 
 def _entities(view: FleetView, calls: Sequence[ToolCall]) -> dict[str, list[Any]]:

@@ -1,12 +1,26 @@
 """Search runbooks and past incidents."""
 
+import re
+from collections.abc import Sequence
+
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.intent import is_filler, search
 from nanny_ops.control.assistant.target_filter import Arguments
-from nanny_ops.control.assistant.tool import Tool, insufficient
+from nanny_ops.control.assistant.tool import Tool, insufficient, join_first
 from nanny_ops.control.services import corpus
+from nanny_ops.control.services.corpus_text import search_words, tokenize
 from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.corpus import Hit
+
+#: The best hits of a search, among which strong ones are looked for.
+CANDIDATES = 10
+#: Words which say that a question is about a fault, and further words that ask for help without naming its subject.
+_FAULT = frozenset(tokenize("error fix gives incident problem problems repair resolve seen solve troubleshoot when"))
+_ASKING = _FAULT | frozenset(tokenize("before docs documentation incidents past previous procedure runbook similar"))
+#: In a shipped runbook, the name of a value that an investigation fills in.
+_PLACEHOLDER = re.compile(r"\b[A-Z_]{5,}\b")
 
 
 class Query(Arguments):
@@ -27,14 +41,37 @@ def incident_search(view: FleetView, args: Query) -> ToolResult:
 
 
 def _search(view: FleetView, args: Query, name: str, noun: str) -> ToolResult:
-    hits = corpus.search(view.tx, view.person.teams, args.text, name=name, limit=args.limit)
+    asked = [word for word in search_words(args.text) if word not in _ASKING]
+    is_fault = not _FAULT.isdisjoint(tokenize(args.text))
+    words = [word for word in asked if not (is_filler(word) or (is_fault and search("{guest}|{node}", word)))] or asked
+    # The shipped runbooks are about faults, and share many words with questions on how to set something up.
+    needed = len(words) // 2 + 1 if is_fault else len(words)
+    hits = corpus.search(view.tx, view.person.teams, " ".join(asked), name=name, limit=max(args.limit, CANDIDATES))
+    hits = [hit for hit in hits if _is_strong(hit, words, needed)][: args.limit]
     if not hits:
-        return insufficient(f"no {noun} has these words.", "/api/corpus")
+        return insufficient(
+            f"no {noun} is about {join_first(words) or 'that'}. For a fault, say 'investigate NAME'.", "/api/corpus"
+        )
     return ToolResult(
         summary=f'The closest {noun} by its words is "{hits[0].title}".\n\n{hits[0].text}',
         rows=[{"title": hit.title, "document": hit.document_id} for hit in hits],
         sources=[f"/api/corpus/{hits[0].corpus_id}/documents/{hits[0].document_id}"],
     )
+
+
+def _is_strong(hit: Hit, words: Sequence[str], needed: int) -> bool:
+    """Return whether a passage has the needed number of words at its beginning, or all of three or more anywhere."""
+
+    def found(text: str) -> int:
+        tokens = {_stem(token) for token in tokenize(f"{hit.title} {hit.heading} {text}")}
+        return sum(_stem(word) in tokens for word in words)
+
+    opening = _PLACEHOLDER.sub("", hit.text.partition("\n\n")[0])
+    return found(opening) >= needed or found(hit.text) == len(words) >= 3
+
+
+def _stem(word: str) -> str:
+    return word.removesuffix("s")[:6]
 
 
 TOOLS = (Tool(runbook_search, "knowledge"), Tool(incident_search, "knowledge"))

@@ -42,6 +42,8 @@ class Patch(Filter):
     packages: Names = Field(default=[], description="Only this software, such as openssl")
     security_only: bool = False
     reboot: bool = Field(default=False, description="Reboot where an update requires it, except nodes")
+    always_reboot: bool = Field(default=False, description="Reboot each patched target, except nodes")
+    require_snapshot: bool = Field(default=False, description="Patch only what can get a snapshot first")
     when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
     window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
 
@@ -131,11 +133,17 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
         only=only,
         security_only=args.security_only,
         dist_upgrade=whole,
-        protect="prefer-snapshot" if targets[0].vmid else "none",
+        protect="require-snapshot" if args.require_snapshot else "prefer-snapshot" if targets[0].vmid else "none",
     )
     return RolloutRequest(
         policy=policy,
-        reboot="if-required" if args.reboot and not targets[0].is_node else "never",
+        reboot="never"
+        if targets[0].is_node
+        else "always"
+        if args.always_reboot
+        else "if-required"
+        if args.reboot
+        else "never",
         select=_select(targets),
         window=args.window or "",
         team_id=targets[0].team_id,
@@ -264,7 +272,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         kind="patch_apply",
         target=dry_run.target,
         preview=f"Upgrade {subject} on {names} {proposal.when}"
-        + (", rebooting where required" * (request.reboot != "never")),
+        + {"if-required": ", rebooting where required", "always": ", then reboot"}.get(request.reboot, ""),
         risk="medium" if targets[0].vmid and request.reboot == "never" else "high",
         requires_approval=True,
         rollback="A guest whose patch fails returns to its snapshot, if it has one." if targets[0].vmid else "None.",

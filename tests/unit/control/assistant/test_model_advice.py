@@ -44,6 +44,15 @@ async def test_what_it_chooses_needs_an_approval(site: Site, model: ModelServer)
     assert (action.caution, site.placed("investigation")) == ("The model adds: Ask the owner.", [])
 
 
+@pytest.mark.parametrize("tool", ["patch_targets", "reboot_targets", "scan_targets"])
+async def test_it_cannot_plan_a_change(site: Site, model: ModelServer, tool: str) -> None:
+    model.replies = [json.dumps({"calls": [{"tool": tool, "arguments": {"targets": ["101"]}}]})]
+    state = await site.ask("Aktualisiere web1, aber ohne nginx")
+    assert (len(model.requests), state.evidence) == (1, [])
+    assert "did not understand 'aktualisiere web1, aber ohne nginx'" in state.results.report.markdown
+    assert "Nearest command" in state.results.report.markdown
+
+
 async def test_it_adds_only_reading_tools_and_only_reorders_advice(site: Site, model: ModelServer) -> None:
     model.replies = ['{"calls": [{"tool": "patch_targets"}, {"tool": "guest_metrics"}], "order": ["R3", "R9"]}']
     assert (await site.ask("which guests are idle?")).tools_used == ["idle_guests", "guest_metrics"]

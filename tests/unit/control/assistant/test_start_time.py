@@ -34,7 +34,19 @@ def test_tonight_has_begun_until_midnight() -> None:
     assert [parse("tonight", NOON.replace(hour=hour), ZONE).day for hour in (22, 23)] == [28, 29]
 
 
-@pytest.mark.parametrize("text", ["soon", "at 25", "2026-02-30", "2020-01-01", "9999-12-31 midnight", "not tonight"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "soon",
+        "at 25",
+        "2026-02-30",
+        "2020-01-01",
+        "9999-12-31 midnight",
+        "not tonight",
+        "today at 9:00",
+        "tomorrow morning at 11pm",
+    ],
+)
 def test_what_is_no_time_ahead_is_refused(text: str) -> None:
     with pytest.raises(ValidationFailed):
         parse(text, NOON, ZONE)

@@ -1,5 +1,7 @@
 import pytest
 
+from benchmarks.assistant import judge, messages
+from nanny_ops.control.assistant import tool_calls
 from tests.unit.control.assistant.site import Site
 
 #: A question, its tools, and the targets that its answer must name; "-" leaves these open.
@@ -81,11 +83,16 @@ async def test_a_question_gets_its_answer(known: Site, line: str) -> None:
         ("does gandalf have a backup?", "no guest or host 'gandalf'"),
         ("delete web1", "cannot make that change"),
         ("don't patch web1", "Nothing is changed"),
-        ("do it", "did not understand"),
+        ("do it", "Nothing is changed"),
         ("don't reboot web1", "Nothing is changed"),
         ("when is the next backup?", "do not report"),
         ("reboot", "Which host or guest"),
-        ("patch the guests that have a backup", "cannot select"),
+        ("patch the guests that have a backup", "did not understand 'a backup'"),
+        ("how full is local-zfs on pve2", "could not place 'local-zfs'"),
+        ("how hot is the cpu in pve2", "could not place 'hot'"),
+        ("flush the swap of pve1", "could not place 'flush'"),
+        ("how do I update all my LXCs?", "patch all containers"),
+        ("stop the investigation if it finds nothing", "could not place 'stop'"),
         ("patch the purple guests", "propose nothing"),
         ("patch everything except openssl", "propose nothing"),
     ],
@@ -98,8 +105,27 @@ async def test_what_is_unclear_calls_no_tool(known: Site, question: str, reply: 
 
 async def test_what_was_left_aside_is_said(known: Site) -> None:
     assert "cannot look up CVE-2026-1234" in await known.answer("are we vulnerable to CVE-2026-1234?")
-    assert "could not apply '20'" in await known.answer("which guests are cheaper than 20 euros?")
+    assert "Left out of the question: '20'." in await known.answer("which guests are cheaper than 20 euros?")
     assert "'purple'" in await known.answer("which purple guests have no backup?")
+
+
+async def test_an_answer_says_how_the_question_was_read(known: Site) -> None:
+    answer = await known.answer("how full is local-lvm on pve2?")
+    assert "Read as: Show how full each storage is, fullest first (storages: local-lvm; targets: pve2)." in answer
+    assert "Left out" not in answer
+    assert "Left out of the question: 'web1'." in await known.answer("when is the next maintenance window of web1?")
+
+
+async def test_the_seen_messages_of_the_benchmark_get_no_wrong_plan(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tool_calls, "START_WAIT", 0)
+    site.record_week()
+    site.offer("server", "node", 0.64)
+    verdicts = {line: await judge(site, line) for line in messages("seen")}
+    misses = {line: verdict for line, verdict in verdicts.items() if verdict != "right"}
+    assert "wrong plan" not in misses.values()
+    assert len(misses) <= 3, misses
 
 
 async def test_the_longer_form_of_a_question_is_tried(known: Site) -> None:

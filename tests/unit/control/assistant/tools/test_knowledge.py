@@ -1,3 +1,5 @@
+import pytest
+
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import Site
 
@@ -10,3 +12,10 @@ async def test_runbooks_and_incidents_are_found(site: Site) -> None:
     assert "lvextend" in await site.answer("How do I fix a full thin pool?")
     assert "queue was full" in await site.answer("Have we seen a late zeppelin before?")
     assert "Drain it." in site.call("investigation_status", targets=["web1"]).summary
+
+
+@pytest.mark.parametrize("task", ["update all my LXCs", "rename a node", "stop a service", "mount a disk"])
+async def test_a_runbook_that_only_shares_words_is_no_answer(site: Site, task: str) -> None:
+    assert "lvextend" in await site.answer("How do I fix a full thin pool?")
+    result = site.call("runbook_search", text=f"How do I {task}?")
+    assert (result.status, result.rows) == ("insufficient_data", [])

@@ -49,10 +49,15 @@ async def test_a_namesake_with_the_same_vmid_elsewhere_is_not_patched(site: Site
 async def test_a_named_window_is_used(site: Site) -> None:
     night = WindowRequest(name="night", cron="0 5 * * *", duration_seconds=7200)
     site.database.write_now(lambda tx: window.create(tx, site.person, night, site.now))
-    site.approve(*(await site.ask("patch pve1 in the night window and reboot")).pending_actions)
+    site.approve(*(await site.ask("patch pve1 in the night window")).pending_actions)
     [rollout] = site.placed("rollout")
     assert (rollout.request["window"], rollout.request["reboot"]) == ("night", "never")
     assert rollout.request["policy"]["dist_upgrade"]
+
+
+def test_a_node_is_never_rebooted(known: Site) -> None:
+    action = known.call("patch_targets", targets=["pve1"], reboot=True, always_reboot=True).actions[-1]
+    assert action.arguments["request"]["reboot"] == "never"
 
 
 async def test_an_outdated_plan_is_refused(site: Site) -> None:
