@@ -257,6 +257,8 @@ def _exclusions(typed: RawOptions) -> dict[str, Any]:
 
 def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
+    if typed.backup_storage and typed.protect in {"none", "require-snapshot"}:
+        typer.echo("--backup-storage has no effect; it needs --protect prefer-snapshot or require-backup.", err=True)
     with connect() as client:
         agent_id, vmid = resolve_target(client, agent, guest)
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))

@@ -9,7 +9,7 @@ from typing import Any
 
 import structlog
 
-from nanny_ops.control.services import lease, package, snapshot, upkeep
+from nanny_ops.control.services import lease, package, snapshot, unprotected, upkeep
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import event as events
@@ -165,7 +165,10 @@ def ingest(
         _release_target(tx, operation, metadata, now)
         return Ingested(operation, f"The operation has ended as {operation.status}; its first result is kept.", False)
     _emit_rest(tx, operation, metadata.report, outputs, now)
-    ended = _end(tx, operation, to, metadata, receipt, now, outcome=outcome.value, reason=reason, silent_at=None)
+    kept = _kept(operation, metadata, receipt)
+    if cause := _cleaned(unprotected.cause_in(operation, metadata, outcome)):
+        kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
+    ended = _end(tx, operation, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)
     _release_target(tx, ended, metadata, now)
     changes = [_plain(change) for change in metadata.package_list]
     patches.add_changes(tx, ended, changes)
@@ -210,10 +213,8 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
     return to if possible else Status.FAILED, outcome, reason
 
 
-def _end(
-    tx: Tx, operation: Operation, to: Status, metadata: ResultMetadata, receipt: str, now: datetime, **values: Any
-) -> Operation:
-    values |= {"result": _kept(operation, metadata, receipt), "outputs_dropped_at": None}
+def _end(tx: Tx, operation: Operation, to: Status, metadata: ResultMetadata, now: datetime, **values: Any) -> Operation:
+    values["outputs_dropped_at"] = None
     if operation.started_at is None:
         values["started_at"] = _instant(metadata.started_at)
     if to != operation.status:

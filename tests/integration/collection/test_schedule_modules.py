@@ -29,7 +29,7 @@ def host(server: Server, enrol: Callable[..., Agent]) -> dict[str, Any]:
 def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> None:
     window: dict[str, Any] = {"name": "night", "cron": "0 2 1 1 *", "duration_seconds": 3600, "team": "default"}
     blackouts = {"dates": [{"start": "2031-12-24"}], "calendars": [{"content": FREEZE}]}
-    schedule = {"name": "hosts", "window": "night", **host}
+    schedule = {"name": "hosts", "window": "night", "mode": "apply", "reboot": "always", **host}
     more: dict[str, Any] = {"exclude": ["vim"], "rings": [{"percent": 10}], "paused_until": "2099-01-01T02:00+01:00"}
     run = ansible.play(
         [
@@ -52,6 +52,7 @@ def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> No
         ANSIBLE_PIPELINING="true",
     )
     assert run.code == 0, run.said
+    assert "unless it allows reboot" in str(run["schedule checked"].result.get("warnings")) + run.said
     unchanged = ["six fields", "window kept", "schedule kept", "windows", "schedules", "window gone"]
     assert [told.task for told in run.tasks if not told.changed] == unchanged
     assert run["six fields"].result["status"] == 422

@@ -58,3 +58,7 @@ def test_a_window_of_the_api_outlives_its_schedule(console: TestClient, fleet: T
     fleet.post("/api/schedules", json={"name": "web", "window": "web", "policy": {"mode": "apply"}, "all": True})
     assert "web deleted" in submit(console, "/console/schedules", "/console/schedules/web/delete").text
     assert windows(fleet) == ["0 3 * * *"]
+
+
+def test_the_preview_says_what_will_not_work(console: TestClient) -> None:
+    assert "web2: The agent on pve2 (version 1) cannot do this: protect." in send(console, step="preview").text

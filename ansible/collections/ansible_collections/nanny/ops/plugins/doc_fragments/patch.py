@@ -51,7 +51,7 @@ options:
     description: Maximum age of the newest backup, in hours.
     type: int
   backup_storage:
-    description: Storage for a new backup if none is recent enough.
+    description: Storage for a new backup if none is recent enough, or if a preferred snapshot is not possible.
     type: str
   rollback:
     description: Whether to roll a guest back to its snapshot if it is unhealthy afterwards.

@@ -270,6 +270,8 @@ def _to_result(module, plane, operation, known):
     if "mode" in operation:
         result["diff"] = diff_of(operation)
         result.update(_output(module, plane, operation["id"]))
+    if operation.get("unprotected"):
+        module.warn("The target was patched without a snapshot or backup: %s" % operation["unprotected"])
     if operation["outcome"] not in GOOD:
         reason = operation["explanation"] if "explanation" in operation else operation["reason"]
         result["changed"] = done and not known

@@ -175,6 +175,8 @@ def _checked(module, plane, schedule, body, pause):
         return body
     if pause and not schedule and plane.ask("window", window_id=checked["window_id"])["current"]:
         raise ControlPlaneError("Its window is open, so a new schedule would run before it is paused; create it later.")
+    for warning in checked.get("warnings") or ():
+        module.warn(warning)
     return _definition(checked)
 
 
