@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import logging
 import re
+import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 from urllib.parse import quote
@@ -65,7 +66,7 @@ class Link:
         self._sleep, self._random, self._caught_up, self._alive = sleep, random, caught_up, alive
         self._subscribed, self._on_question = subscribed, on_question
         self._last_id, self._failures = "", 0
-        self._first_wait = backoff.STREAM_FIRST
+        self._first_wait, self._process = backoff.STREAM_FIRST, uuid.uuid4().hex
 
     async def run(self) -> None:
         """Keep the stream open until cancelled, or until the agent's identity is refused."""
@@ -170,7 +171,8 @@ class Link:
         await self._bind(greeting, V1_CHANNELS)
 
     async def _bind(self, greeting: Connected, channels: Sequence[str]) -> None:
-        await self._client.request("POST", PATH, body=Subscribe(clientId=greeting.clientId, subscriptions=[*channels]))
+        body = Subscribe(clientId=greeting.clientId, subscriptions=[*channels], process=self._process)
+        await self._client.request("POST", PATH, body=body)
 
     def _handle(self, event: Event) -> None:
         if event.name == "gap":

@@ -1,4 +1,4 @@
-"""``nanny-ops agent``: list, show, update, move and revoke agents."""
+"""``nanny-ops agent``: list, show, update, move, confirm and revoke agents."""
 
 import sys
 from collections.abc import Mapping
@@ -14,6 +14,7 @@ from nanny_ops.cli.name_lookup import find_agent
 from nanny_ops.cli.short_id import prefix_callback
 from nanny_ops.cli.table import AsJson, Column, Limit, age, moment, show, show_one
 from nanny_ops.cli.value_format import join_first
+from nanny_ops.protocol.package_list import plain
 
 app = Noun("Approve, list, update and revoke agents.")
 COLUMNS: dict[str, Column] = {
@@ -38,6 +39,9 @@ def list_agents(as_json: AsJson = False, limit: Limit = 500) -> None:
     rows = [{**agent, "state": state(agent), "team": teams.get(agent.get("team_id", ""))} for agent in found]
     columns = COLUMNS | ({"team": "team"} if teams else {})
     show(found if as_json else rows, columns, as_json=as_json)
+    for agent in () if as_json else found:
+        if agent.get("duplicate_reason"):
+            typer.echo(plain(f"{agent['hostname']}: {agent['duplicate_reason']}"), err=True)
 
 
 @app.command("show")
@@ -67,6 +71,7 @@ def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
         "warning": (agent.get("policy") or {}).get("warning"),
         "job token": ((agent.get("policy") or {}).get("job_token") or {}).get("state"),
         "resting": describe_pause(agent),
+        "duplicate": agent.get("duplicate_reason"),
     }
 
 
@@ -103,6 +108,14 @@ def revoke(agent: Name) -> None:
     with connect() as client:
         revoked = client.revoke_agent(find_agent(client, agent)["agent_id"])
     typer.echo(f"{revoked['hostname']} ({revoked['agent_id']}) is revoked.")
+
+
+@app.command("confirm")
+def confirm(agent: Name) -> None:
+    """Let a duplicate get orders again, once its clone is stopped or has its own identity."""
+    with connect() as client:
+        confirmed = client.confirm_agent(find_agent(client, agent)["agent_id"])
+    typer.echo(plain(f"{confirmed['hostname']} ({confirmed['agent_id']}) gets orders."))
 
 
 @app.command("move")

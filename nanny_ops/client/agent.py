@@ -25,3 +25,7 @@ class AgentCalls(Calls):
     def resume_agent(self, agent_id: str) -> dict[str, Any]:
         """Resume an agent's paused node. Raises NotFound, Forbidden."""
         return self._object("POST", f"/api/agents/{segment(agent_id)}/resume", "agent_id")
+
+    def confirm_agent(self, agent_id: str) -> dict[str, Any]:
+        """Let a duplicate get orders again. Raises NotFound, Forbidden, Conflict."""
+        return self._object("POST", f"/api/agents/{segment(agent_id)}/confirm", "agent_id")

@@ -13,6 +13,7 @@ from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from nanny_ops.control.services import (
     breaker,
     lease,
+    node_claim,
     operation,
     prune,
     relocation,
@@ -97,6 +98,7 @@ async def _expire(ticker: Ticker) -> None:
             operation.count_end(ticker.counts, ended)
     for _ in await ticker.database.write(lambda tx: breaker.sweep(tx, bounds_of(ticker.settings).rest, ticker.clock())):
         ticker.counts.rests.inc()
+    await ticker.database.write(lambda tx: node_claim.sweep(tx, ticker.clock()))
     ticker.counts.resting.set(await ticker.database.read(open_count))
     while silent := await ticker.database.write(lambda tx: lease.mark_expired(tx, ticker.clock())):
         for order in silent:

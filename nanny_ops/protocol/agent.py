@@ -43,6 +43,9 @@ class Agent(AgentStatus):
     revoked_at: str | None
     resting: BreakerState | None = None
     team_id: str = ""
+    #: Why a duplicate gets no orders and what to do, and the agent whose node it reports, if that is why.
+    duplicate_reason: str = ""
+    duplicate_of: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

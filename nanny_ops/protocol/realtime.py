@@ -40,6 +40,8 @@ class Subscribe:
 
     clientId: Annotated[str, MinLen(1), MaxLen(128)]  # noqa: N815  name in version 1 of the API
     subscriptions: Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(16)]
+    #: A random id of the agent's process, which tells a clone from a restart or a lost connection.
+    process: Annotated[str, MaxLen(64)] = ""
 
 
 @dataclass(frozen=True, kw_only=True)

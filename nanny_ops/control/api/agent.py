@@ -1,4 +1,4 @@
-"""List, show, revoke and resume agents."""
+"""List, show, revoke, confirm and resume agents."""
 
 from collections.abc import Sequence
 from typing import Annotated, Any
@@ -82,6 +82,18 @@ async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wir
     )
     control.sessions.forget(agent_id)
     control.streams.close_subject(agent_id)
+    return found[0]
+
+
+@router.post(
+    "/api/agents/{agent_id}/confirm",
+    responses={**UNKNOWN, 409: {"description": "It is revoked, or reports the node of another agent in a cluster"}},
+)
+async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
+    """Let a duplicate get orders again; it is flagged anew if its clone still runs. Needs the role operator."""
+    found = await control.database.write(
+        lambda tx: _shown(tx, [service.confirm(tx, person, agent_id, control.clock())], control)
+    )
     return found[0]
 
 

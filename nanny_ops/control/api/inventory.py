@@ -65,5 +65,7 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
     now = control.clock()
     service.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))
-    observe = control.legacy.observe_uptimes
-    return await control.database.write(lambda tx: service.ingest(tx, agent, report, decoded, now, observe))
+    observe, is_connected = control.legacy.observe_uptimes, control.streams.is_connected
+    return await control.database.write(
+        lambda tx: service.ingest(tx, agent, report, decoded, now, observe, is_connected)
+    )

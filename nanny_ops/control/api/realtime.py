@@ -113,6 +113,7 @@ async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
         raise Forbidden("This stream was opened by somebody else.")
     is_older = control.legacy.is_older_agent(agent)
     stream.translate = control.legacy.to_event if is_older else None
+    stream.process = body.process
     replaced = control.streams.bind(stream, agent.id, agent.id, frozenset(body.subscriptions))
     missed = await control.streams.replays.get(service.Subscription(agent.id, stream.topics, stream.last_seen))
     items = [item for item in missed.items if not is_older or control.legacy.may_repeat(item.payload)]
@@ -121,7 +122,7 @@ async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
         frames = _after(missed.gap, frames)
     control.streams.go_live(stream, frames, missed.upto)
     if replaced:
-        await _record_replacement(control, agent)
+        await _record_replacement(control, agent, replaced[0].process, stream.process)
 
 
 def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
@@ -130,10 +131,10 @@ def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]
     return [(0, data) for data in (*rest, with_id(last, gap.resumes_after))]
 
 
-async def _record_replacement(control: State, agent: HostAgent) -> None:
+async def _record_replacement(control: State, agent: HostAgent, old: str, new: str) -> None:
     now = control.clock()
-    if control.replacements.note(agent.id, now):
-        await control.database.write(lambda tx: duplicate.flag(tx, agent.id, duplicate.REPLACED, now))
+    if reason := control.replacements.note(agent.id, now, old, new):
+        await control.database.write(lambda tx: duplicate.flag(tx, agent.id, reason, now))
 
 
 DIRECT = {("GET", "/api/realtime"): open_directly, ("POST", "/api/realtime"): subscribe_directly}

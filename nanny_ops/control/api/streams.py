@@ -50,6 +50,8 @@ class Stream:
     topics: Collection[str] = ()
     #: True for a stream that order events only wake; it reads the log itself.
     reads: bool = False
+    #: The agent's process, if it names one.
+    process: str = ""
     #: The listener's Last-Event-ID.
     last_seen: int | None = None
     #: Events up to this position are not sent (again).
@@ -204,6 +206,10 @@ class Streams:
         for stream in list(self._by_client.values()):
             if stream.owner == owner:
                 stream.close()
+
+    def is_connected(self, agent_id: str) -> bool:
+        """Return whether an agent has a stream to this process; may be called from any thread."""
+        return bool(self._by_subject.get(agent_id))
 
     def close_subject(self, subject: str) -> None:
         """End the streams of an agent that was revoked."""

@@ -16,6 +16,7 @@ Record = Mapping[str, Any]
 RECOVERIES = {
     "node.offline": "node.online",
     "node.resting": "node.resumed",
+    "agent.duplicate": "agent.confirmed",
     "quorum.lost": "quorum.regained",
     "storage.full": "storage.relieved",
     "rollout.halted": "rollout.resumed",

@@ -4,16 +4,18 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Literal
 
-from nanny_ops.control.services import audit, data_handover
+from nanny_ops.control.services import audit, data_handover, node_claim
+from nanny_ops.control.services import duplicate as duplicate_service
 from nanny_ops.control.services.principal import HostAgent, Person, Principal
 from nanny_ops.control.store import agent as store
 from nanny_ops.control.store import duplicate as duplicates
 from nanny_ops.control.store import enrollment as enrollments
 from nanny_ops.control.store import fact as facts
+from nanny_ops.control.store import proxmox
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.duplicate import Duplicate
-from nanny_ops.errors import Forbidden, NotFound, Unavailable
+from nanny_ops.errors import Conflict, Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
 from nanny_ops.protocol.agent import BreakerState, UnreadSection
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
@@ -62,16 +64,30 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     agent = seen_by(tx, person, agent_id)
     person.require(agent.team_id, "operator", "enrol")
     if agent.status != "revoked":
+        proxmox.lock(tx)  # before the agent's row, as a report does
         store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
         enrollments.revoke_families(tx, agent.id, micros(now))
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
         duplicates.delete_for_agent(tx, agent.id)
+        node_claim.release(tx, agent, now)
         data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
     return seen_by(tx, person, agent_id)
 
 
+def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
+    """Let a duplicate get orders again; idempotent. Raises NotFound, Forbidden, Conflict."""
+    agent = seen_by(tx, person, agent_id)
+    person.require(agent.team_id, "operator", "enrol")
+    if agent.status == "revoked":
+        raise Conflict("This agent was revoked; enrol it again.")
+    node_claim.confirm(tx, agent, now)
+    if duplicate_service.clear(tx, agent.id, now):
+        audit.note(tx, "agent.confirm", agent.id, now, agent.team_id, hostname=agent.hostname)
+    return agent
+
+
 def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:
-    """Return, by agent id, which of these agents share their identity with another machine."""
+    """Return, by agent id, which of these agents are duplicates."""
     return duplicates.get_many(tx, [agent.id for agent in found], micros(now))
 
 
@@ -126,4 +142,6 @@ def to_response(
         revoked_at=stamp_micros(agent.revoked_at),
         resting=resting,
         team_id=agent.team_id,
+        duplicate_reason=duplicate_service.explain(duplicate) if duplicate else "",
+        duplicate_of=duplicate.holder_id if duplicate else None,
     )

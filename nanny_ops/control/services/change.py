@@ -38,6 +38,8 @@ KINDS: dict[str, str] = {
     "restart.settled": "a host or guest does not need a restart any more",
     "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",
     "node.resumed": "the pause of a node has ended; the order or user that ended it",
+    "agent.duplicate": "an agent is a clone or reports another agent's node, and gets no orders; agent and reason",
+    "agent.confirmed": "an agent that was a duplicate gets orders again; agent",
     "maintenance.created": "a maintenance of nodes was started",
     "maintenance.step": "a maintenance has ordered a step; node, step and order",
     "maintenance.node_done": "a maintenance has finished with a node; node and its state",

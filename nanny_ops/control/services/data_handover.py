@@ -35,6 +35,10 @@ class Machine:
     ip: str
     authority: str
 
+    def may_be(self, other: "Machine") -> bool:
+        """Return whether a node of the same name has this address, and no other root CA."""
+        return bool(self.ip) and self.ip == other.ip and len({self.authority, other.authority} - {""}) < 2
+
 
 def machine(node: Node) -> Machine:
     """Return the identity of a stored node."""
@@ -105,6 +109,26 @@ def hand_over(tx: Tx, former: Agent, at: int) -> None:
                 return
 
 
+def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
+    """Take a node from an agent, and return what it has taken over from the node's holder."""
+    agent, holder = agents.find(tx, agent_id), agents.find(tx, holder_id)
+    if agent is None or holder is None:
+        return
+    if holder.cluster_pk is None:
+        if store.known_node(tx, holder.id, node) is None:
+            _move_packages(tx, agent, holder)
+            merge_scope(tx, agent.id, holder.id, None)
+    elif any(last.agent_id == agent.id for last in inventory.reporters_on(tx, holder.cluster_pk, node, holder.id)):
+        _move_packages(tx, agent, holder)
+        inventory.delete_reporter(tx, agent.id)
+        store.join(tx, agent.id, None)
+
+
+def is_same_host(one: Agent, other: Agent) -> bool:
+    """Check whether two agents were enrolled with the same host name, apart from its domain."""
+    return one.hostname.partition(".")[0].lower() == other.hostname.partition(".")[0].lower()
+
+
 def _last_active_at(tx: Tx, agent_id: str) -> int:
     """Return the time of an agent's last report, or of its enrolment."""
     agent, last = agents.find(tx, agent_id), inventory.reporter(tx, agent_id)
@@ -116,16 +140,12 @@ def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> Non
 
     Package data of a revoked agent is not trusted and dropped; exceptions were added by users and are kept.
     """
-    if former is None or successor is None or _short(former.hostname) != _short(successor.hostname):
+    if former is None or successor is None or not is_same_host(former, successor):
         return
     if former.status != "revoked":
         package.inherit(tx, former.id, successor.id)
         upkeep.inherit(tx, former.id, successor.id)
     package_exception.inherit(tx, former.id, successor.id)
-
-
-def _short(hostname: str) -> str:
-    return hostname.partition(".")[0].lower()
 
 
 def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:

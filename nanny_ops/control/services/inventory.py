@@ -14,6 +14,7 @@ from nanny_ops.control.services import (
     change,
     data_handover,
     inventory_merge,
+    node_claim,
     proxmox,
     snapshot,
     storage,
@@ -56,10 +57,12 @@ def ingest(
     decoded: Body,
     now: datetime,
     observe: proxmox.UptimeObserver | None = None,
+    is_connected: node_claim.IsConnected = lambda _agent_id: False,
 ) -> InventoryAnswer:
     """Store a report; ``decoded`` is its decoded body. Raises ValidationFailed for an invalid time.
 
-    A report that is older than the newest one of its agent only adds its usage to the history.
+    A report that is older than the newest one of its agent only adds its usage to the history. One about the
+    node of another agent adds nothing.
     """
     at, seen = instant(report.at, now), micros(now)
     proxmox_store.lock(tx)
@@ -68,6 +71,8 @@ def ingest(
     last = store.reporter(tx, agent.id)
     if report.node == UNNAMED and last is not None:  # it has restarted and cannot read Proxmox VE yet
         report = replace(report, node=last.node)
+    if not _is_admitted(tx, agent, report, decoded, is_connected, now):
+        return InventoryAnswer(reports_cluster=True, resend=True)
     place = _place(tx, agent, report, decoded, seen)
     if place.cluster_pk is not None and report.node != UNNAMED:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
@@ -84,6 +89,29 @@ def ingest(
     incomplete = _write(tx, context)
     _remember(tx, context, body, incomplete)
     return _answer(tx, context, incomplete)
+
+
+def _is_admitted(
+    tx: Tx,
+    agent: HostAgent,
+    report: InventoryReport,
+    decoded: Body,
+    is_connected: node_claim.IsConnected,
+    now: datetime,
+) -> bool:
+    if report.node == UNNAMED:
+        return not node_claim.is_held_back(tx, agent.id)
+
+    def holders() -> list[agents.Agent]:
+        cluster_pk = proxmox_store.cluster_of(tx, agent.id)
+        if (named := report.cluster) is not None:
+            known = proxmox_store.known_cluster(tx, agent.team_id, named.cluster_id, named.cluster_name)
+            cluster_pk = known.id if known else cluster_pk
+        elif cluster_pk is None or _is_standalone(report):
+            return node_claim.holders_alone(tx, agent.id, agent.team_id, _machine(tx, agent, report, decoded))
+        return node_claim.holders_in_cluster(tx, agent.id, cluster_pk, report.node) if cluster_pk else []
+
+    return node_claim.admit(tx, agent.id, report.node, holders, is_connected, now)
 
 
 def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, seen: int) -> Place:

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from nanny_ops.control.services import audit, capacity, hold, parent_order, relocation
+from nanny_ops.control.services import audit, capacity, duplicate, hold, parent_order, relocation
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.capacity import Bounds
 from nanny_ops.control.services.order_kind import WAITS
@@ -52,7 +52,7 @@ OUTCOME_UNKNOWN = (
 class Reply:
     """An answer, or why the agent must wait. ``ended`` is the operation if this has ended it.
 
-    ``bound`` is target, node, storage, cluster, rest, parent or lease.
+    ``bound`` is target, node, storage, cluster, rest, parent, duplicate or lease.
     """
 
     answer: AckAnswer | None = None
@@ -179,11 +179,12 @@ def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer
 
 
 def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
-    """Return a reply that an order must wait for its parent; it is not queued meanwhile."""
-    if not (reason := parent_order.wait_reason(tx, operation, now)):
+    """Return a reply that an order must wait for its parent or for a user; it is not queued meanwhile."""
+    refusal = "" if operations.is_own(operation) else duplicate.refusal(tx, operation.team_id, operation.agent_id, now)
+    if not (reason := refusal or parent_order.wait_reason(tx, operation, now)):
         return None
     operations.change(tx, operation, asked_at=0, reason=WAITS + reason)
-    return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="parent")
+    return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="duplicate" if refusal else "parent")
 
 
 def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.services import lease, order_kind, parent_order, request_key
+from nanny_ops.control.services import duplicate, lease, order_kind, parent_order, request_key
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.order_kind import Draft
 from nanny_ops.control.services.principal import HostAgent, Person
@@ -64,6 +64,8 @@ def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now
     """Return the order for a request, not yet stored. Raises as :func:`place` does."""
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
+    if refusal := duplicate.refusal(tx, agent.team_id, agent.id, now):
+        raise Conflict(refusal)
     handler = order_kind.find(kind)
     draft = handler.draft(tx, person, agent, request, now)
     expires_at = parse_expiry(getattr(request, "expires_at", ""), now, handler.lifetime)

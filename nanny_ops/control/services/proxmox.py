@@ -11,9 +11,10 @@ import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Any
 
-from nanny_ops.control.services import change, data_handover, inventory_merge
+from nanny_ops.control.services import change, data_handover, inventory_merge, node_claim
 from nanny_ops.control.services.agent import require_current_team
 from nanny_ops.control.services.change import Change, Place
 from nanny_ops.control.services.cluster import identify
@@ -24,7 +25,7 @@ from nanny_ops.control.store import inventory
 from nanny_ops.control.store import proxmox as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.inventory import Scope
-from nanny_ops.errors import RateLimited
+from nanny_ops.errors import Conflict, RateLimited
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
@@ -54,6 +55,7 @@ def ingest_cluster(
 ) -> None:
     """Store an agent's report of its cluster, and move its earlier data there. Raises ``too_soon``."""
     at = _begin(tx, agent, now)
+    _require_admitted(tx, agent)
     known = identify(tx, agent, report)
     body = body | {"cluster_id": known.cluster_id} if known else body
     if (
@@ -120,7 +122,12 @@ def ingest_node(
     cluster_pk = store.cluster_of(tx, agent.id)
     if cluster_pk is None:
         own = Machine(report.name, report.ip, data_handover.authority(body))
+        holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own)
+        if not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
+            return  # an error would undo the claim
         data_handover.take_over(tx, agent.id, agent.team_id, own, at)
+    else:
+        _require_admitted(tx, agent)
     scope = cluster_pk or agent.id
     known = store.known_node(tx, scope, report.name)
     listed = report.guests if cluster_pk is None else None
@@ -164,6 +171,7 @@ def ingest_guest(
     Raises ``too_soon``.
     """
     at = _begin(tx, agent, now)
+    _require_admitted(tx, agent)
     place = _place(tx, agent, store.cluster_of(tx, agent.id))
     known = store.known_guest(tx, place.scope, report.vmid)
     fresh = inventory_merge.guest_row(place, agent, report, body, at, at, known)
@@ -184,6 +192,11 @@ def _begin(tx: Tx, agent: HostAgent, now: datetime) -> int:
     at = micros(now)
     tx.execute(agents.SEEN, {"agent": agent.id, "seen": at})
     return at
+
+
+def _require_admitted(tx: Tx, agent: HostAgent) -> None:
+    if node_claim.is_held_back(tx, agent.id):
+        raise Conflict("Another agent reports this node; see 'nanny-ops agent list'.")
 
 
 def _place(tx: Tx, agent: HostAgent, cluster_pk: str | None) -> Place:

@@ -14,6 +14,7 @@ from nanny_ops.control.services.agent import is_silent
 from nanny_ops.control.services.capability import SCHEDULED_SCAN, supports
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import duplicate as duplicate_store
 from nanny_ops.control.store import selection, team
 from nanny_ops.control.store import upkeep as store
 from nanny_ops.control.store.agent import Agent
@@ -88,10 +89,12 @@ def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     """Yield the targets of each agent that can scan: its host, then the guests that run on its node."""
     enrolled, _ = agents.page(tx, [team_id], upkeep.MAX_ROWS, 0)
+    duplicates = duplicate_store.of_team(tx, team_id, micros(now))
     capable = [
         agent
         for agent in enrolled
         if agent.status != "revoked" and supports(agent, SCHEDULED_SCAN) and not is_silent(agent, now)
+        if agent.id not in duplicates
     ]
     nodes = {agent_id: place for place, agent_id in selection.reporting(tx, [team_id]).items()}
     running: dict[tuple[str, str], list[GuestSummary]] = {}

@@ -131,7 +131,10 @@ class Database:
 
     async def read(self, run: Callable[[Tx], T]) -> T:
         """Run a function on a consistent snapshot, then its deferred writes. Raises Unavailable if either fails."""
-        outcome, deferred = await asyncio.get_running_loop().run_in_executor(self._readers, self._read, run)
+        loop = asyncio.get_running_loop()
+        if not self._writer.is_alive():  # before the start nobody would take a write from the queue
+            return await loop.run_in_executor(self._readers, self.read_now, run)
+        outcome, deferred = await loop.run_in_executor(self._readers, self._read, run)
         for write in deferred:
             await self.write(write)
         return outcome

@@ -122,6 +122,18 @@ reporters = Table(
     Column("usage", LargeBinary),
 )
 
+#: Agents that report the node of another; the holder has no foreign key, since it may move to another team.
+node_claims = Table(
+    "node_claims",
+    metadata,
+    Column("agent_id", Id, ForeignKey("agents.id"), primary_key=True),
+    team_column(),
+    Column("holder_id", Id, nullable=False),
+    Column("node", String(255), nullable=False),
+    Column("since", Instant, nullable=False),
+    Column("state", String(16), nullable=False),
+)
+
 storages = Table(
     "storages",
     metadata,

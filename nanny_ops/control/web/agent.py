@@ -27,7 +27,8 @@ async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     """Show an agent, its policy and its host."""
     agent = await api.get_agent(agent_id, visit.person, visit.control)
     target = await visit.control.database.read(lambda tx: target_detail.of_host(tx, visit.person, agent_id, visit.now))
-    return visit.render("agent.html", agent=agent, target=target)
+    holder = await visit.control.database.read(lambda tx: store.get(tx, agent.duplicate_of or "", visit.person.teams))
+    return visit.render("agent.html", agent=agent, target=target, holder=holder)
 
 
 @router.post("/{agent_id}/revoke")
@@ -35,6 +36,13 @@ async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
     """Revoke an agent."""
     await api.revoke_agent(agent_id, visit.person, visit.control)
     return visit.back("The agent is revoked.")
+
+
+@router.post("/{agent_id}/confirm")
+async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
+    """Let a duplicate get orders again."""
+    await api.confirm_agent(agent_id, visit.person, visit.control)
+    return visit.back("The agent gets orders again.")
 
 
 @router.post("/{agent_id}/resume")

@@ -82,6 +82,14 @@ class Scene:
         self.orders.append(answer.json()["id"])
         return self.orders[-1]
 
+    async def confirm_until_started(self) -> None:
+        """Confirm the agent each second, for ten minutes or until no order waits."""
+        for _ in range(600):
+            if all(self.found(one).started_at for one in self.orders):
+                return
+            assert (await self._ask(f"/api/agents/{self.agent}/confirm", None, {})).status_code == 200
+            await asyncio.sleep(1)
+
     async def flood(self, count: int) -> None:
         """Log events for the agent that mean nothing to it, in one commit."""
         payload = {"action": "update", "record": {"id": "nothing", "note": "x" * 50}}

@@ -194,6 +194,8 @@ async def machine_cloned(scene: Scene) -> None:
         await scene.until(lambda: bool(scene.clones), "the copy", every=0.01)
     scene.clones[0].start()
     await scene.until(scene.is_duplicate, "people are told that two machines share an identity", 300)
+    # A person who confirms the agent although its clone still runs gets the order run once all the same.
+    await scene.confirm_until_started()
 
 
 async def storm(scene: Scene) -> None:

@@ -31,6 +31,7 @@ from hypothesis.stateful import (
 )
 from sqlalchemy import select
 
+from nanny_ops.control.services import duplicate
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.tables import events, operations
@@ -276,6 +277,12 @@ def _told(tx: Tx) -> dict[str, list[str]]:
     for row in rows:
         told[row.payload["record"]["id"]].append(row.payload["record"]["status"])
     return told
+
+
+@pytest.fixture(autouse=True)
+def _clones_stay_unnoticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Play the seconds before a clone is flagged, for ever: after that it gets no orders, which would prove nothing."""
+    monkeypatch.setattr(duplicate, "REPLACEMENTS", 10**9)
 
 
 @pytest.fixture(scope="module")

@@ -5,6 +5,7 @@ import contextlib
 import json
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import ANY
 
 import httpx
 import pytest
@@ -98,7 +99,7 @@ def test_a_stream_cut_at_any_byte_loses_and_doubles_nothing(count: int, lives: l
 def test_it_subscribes_to_its_channels_with_the_client_id_it_was_given() -> None:
     run, stream = follow(2, [])
     bodies = [json.loads(one.content) for one in run.plane.seen if one.method == "POST"]
-    assert bodies == [{"clientId": "c-1", "subscriptions": list(CHANNELS)}]
+    assert bodies == [{"clientId": "c-1", "subscriptions": list(CHANNELS), "process": ANY}]
     assert all(one.headers["authorization"].startswith("Bearer ") for one in run.plane.seen)
     assert stream.last_ids == [""]
 

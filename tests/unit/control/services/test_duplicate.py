@@ -1,13 +1,17 @@
 """One identity on two machines is noticed, told once, and forgotten when it has stopped."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
+from itertools import pairwise
 
 import pytest
 
+from nanny_ops.control.notifications.rule import severity
 from nanny_ops.control.services import agent as agent_service
 from nanny_ops.control.services import duplicate as service
 from nanny_ops.control.services import enrollment
-from nanny_ops.control.services.duplicate import COPIED, REPLACED, Replacements
+from nanny_ops.control.services.duplicate import CLONED, COPIED, REPLACED, Replacements
 from nanny_ops.control.services.keyring import Keyring
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import agent as agents
@@ -15,6 +19,7 @@ from nanny_ops.control.store import enrollment as enrollments
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Database
+from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.enrollment import AgentStatus, Refresh
 
@@ -76,7 +81,7 @@ def test_replaced_streams_count_for_an_hour_after_the_last(enrolled: Database, n
 def test_operators_are_told_once_per_time(enrolled: Database, now: datetime) -> None:
     for at in (now, now + HOUR / 2, now + 5 * HOUR, now + 5 * HOUR):
         flag(enrolled, REPLACED, at)
-    told = enrolled.read_now(lambda tx: events.after(tx, 0, 100))
+    told = enrolled.read_now(lambda tx: events.after(tx, 0, 100, subject=AGENT))
     assert [(one.topic, one.kind, one.team_id, one.at) for one in told] == [
         ("agents", "duplicate_identity", teams.DEFAULT, micros(at)) for at in (now, now + 5 * HOUR)
     ]
@@ -108,4 +113,30 @@ def test_a_copied_refresh_token_counts_until_it_is_revoked(enrolled: Database, n
     assert since(enrolled, now + 2 * HOUR) is None
     assert refresh(first).refusal is not None
     assert since(enrolled, now + timedelta(days=30)) == stamp(now)
-    assert len(enrolled.read_now(lambda tx: events.after(tx, 0, 100))) == 1
+    assert len(enrolled.read_now(lambda tx: events.after(tx, 0, 100, subject=AGENT))) == 1
+
+
+@pytest.mark.parametrize(
+    ("processes", "shows"),
+    [("aaaaaa", ""), ("abcdef", ""), ("aabbcc", ""), ("aba", ""), ("abab", CLONED), ("abcabc", CLONED)],
+)
+def test_only_processes_that_keep_returning_are_clones(now: datetime, processes: str, shows: str) -> None:
+    noted = Replacements()
+    assert max(noted.note(AGENT, now, old, new) for old, new in pairwise(processes)) == shows
+
+
+def test_a_clone_is_notified_and_counts_until_an_operator_confirms(enrolled: Database, now: datetime) -> None:
+    flag(enrolled, CLONED, now)
+    later = now + timedelta(days=30)
+    assert f"agent confirm {AGENT}" in enrolled.read_now(lambda tx: service.refusal(tx, teams.DEFAULT, AGENT, later))
+    for person in (replace(OPERATOR, roles={teams.DEFAULT: "viewer"}), replace(OPERATOR, scopes=["patch"])):
+        with pytest.raises(Forbidden):
+            enrolled.write_now(partial(agent_service.confirm, person=person, agent_id=AGENT, now=later))
+    for _ in range(2):
+        enrolled.write_now(lambda tx: agent_service.confirm(tx, OPERATOR, AGENT, later))
+    assert enrolled.read_now(lambda tx: service.refusal(tx, teams.DEFAULT, AGENT, later)) == ""
+    told = [one.payload["record"] for one in enrolled.read_now(lambda tx: events.after(tx, 0, 100))[1:]]
+    assert [(one["kind"], severity(one)) for one in told] == [
+        ("agent.duplicate", "failure"),
+        ("agent.confirmed", "success"),
+    ]
