@@ -30,6 +30,8 @@ def severity(record: Record) -> Severity:
     """Return how serious an event is; an unknown outcome is a failure."""
     kind, outcome = record["kind"], record["detail"].get("outcome")
     if kind.endswith(".ended"):
+        if outcome in GOOD and record["detail"].get("unprotected"):
+            return "warning"
         return "success" if outcome in GOOD else "info" if outcome == Outcome.CANCELLED else "failure"
     if kind in RECOVERIES or kind.endswith(FAILURES):
         return "failure"
@@ -70,4 +72,4 @@ def _is_change(tx: Tx, target: Target, record: Record, level: Severity) -> bool:
     else:  # each run is an object of its own
         subject = [detail.get("schedule_id") or record["name"] or record["object"], detail.get("check")]
     key = hashlib.sha256(repr([kind, *subject]).encode()).hexdigest()
-    return store.set_failing(tx, target.id, key, failing=level == "failure")
+    return store.set_failing(tx, target.id, key, failing=level != "success")

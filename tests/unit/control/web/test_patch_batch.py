@@ -37,3 +37,9 @@ def test_a_useless_selection_orders_nothing(console: TestClient, fleet: TestClie
 def test_a_dry_run_of_a_host(console: TestClient, fleet: TestClient) -> None:
     submit(console, "/console/agents/a1", "/console/batches", agent_id="a1")
     assert [(row["agent_id"], row["target"]) for row in fleet.get("/api/patches").json()["items"]] == [("a1", "host")]
+
+
+def test_the_review_has_the_forecast(console: TestClient, fleet: TestClient) -> None:
+    path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
+    Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "curl")
+    assert "web1: The privileges of jobs on pve1 are unknown." in console.get(path).text
