@@ -53,7 +53,6 @@ ELSEWHERE = {
     "control.api.snapshot": "e2e/test_snapshot_prune.py",
     "control.api.update": "integration/control/test_release_api.py",
     "control.settings_loader": "unit/control/test_settings.py",
-    "control.services.agent_query": "integration/control/test_agent_query_api.py",
     "control.services.event": "integration/control/test_inventory_api.py",
     "control.services.realtime": "integration/control/test_realtime_api.py",
     "control.services.restart": "unit/control/api/test_restart.py",

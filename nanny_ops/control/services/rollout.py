@@ -80,10 +80,18 @@ def start(
     now: datetime,
     schedule_id: str = "",
     leave_out: Collection[Place] = (),
+    *,
+    occurrence: int | None = None,
 ) -> Operation:
     """Plan and store a rollout. Raises as :func:`prepare`, before anything is written."""
     prepared = prepare(tx, person, request, now, (lambda place: place not in leave_out) if leave_out else None)
     prepared.progress.schedule_id = schedule_id
+    # If the database goes back in time within the window, the same ID makes the same steps, which agents have run.
+    key = f"rollout-{uuid.uuid5(uuid.NAMESPACE_URL, f'{schedule_id}/{occurrence}')}"
+    if occurrence is not None and order_store.find(tx, key) is None:
+        prepared = Prepared(
+            replace(prepared.order, id=key), replace(prepared.progress, operation_id=key), prepared.plan
+        )
     return create(tx, prepared, now)
 
 

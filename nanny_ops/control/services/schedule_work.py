@@ -79,7 +79,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     try:
         if schedule.request["maintenance"]:
             return Started("open", _start_maintenance(tx, schedule, run, now).id)
-        return Started("open", _start_rollout(tx, schedule, now, held).id, note)
+        return Started("open", _start_rollout(tx, schedule, now, held, run.occurrence).id, note)
     except NannyError as error:  # raised before anything is written
         return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
 
@@ -167,9 +167,11 @@ def _state(tx: Tx, order: Operation) -> str:
     return rollouts.get(tx, order.id).state if order.kind == "rollout" else maintenance.state(tx, order.id)
 
 
-def _start_rollout(tx: Tx, schedule: Schedule, now: datetime, leave_out: Collection[Place] = ()) -> Operation:
+def _start_rollout(
+    tx: Tx, schedule: Schedule, now: datetime, leave_out: Collection[Place] = (), occurrence: int | None = None
+) -> Operation:
     person, request = schedule_terms.operator(schedule), schedule_terms.to_rollout(schedule)
-    return rollout.start(tx, person, request, now, schedule.id, leave_out)
+    return rollout.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence)
 
 
 def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Operation:

@@ -228,3 +228,20 @@ def test_a_report_has_no_more_bodies_than_are_taken() -> None:
     found = list(split_report({**VALUES, "lxc": guests}, "now"))
     counts = [len(part.get("lxc", ())) for part in found]
     assert (max(counts), sum(counts)) == (BODIES, 1001)
+
+
+def test_everything_is_reported_again_to_a_control_plane_that_was_away(tmp_path: Path) -> None:
+    machine, control = Machine(tmp_path), FakeControlPlane()
+    control.rules.append(Inventory())
+
+    async def go() -> None:
+        context = make_context(control, machine, proxmox=ACCESS)
+        collector = Proxmox(context)
+        for away in (False, False, True):
+            if away:
+                collector.resend()
+            await collector.deliver(await collector.collect())
+        await context.client.close()
+
+    asyncio.run(go())
+    assert [order.acknowledged for order in machine.orders] == [0, 1, 0]
