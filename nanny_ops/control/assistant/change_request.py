@@ -110,7 +110,7 @@ class ChangeRequest:
             raise ValidationFailed(f"I do not reboot nodes, so I propose nothing. {nearest('reboot HOST')}")
         if has:
             tool = has if has != "it" else "reboot_required" if verb == "reboot" else "pending_updates"
-            about = {"packages": list(facts["about"])} if "about" in facts else {}
+            about: dict[str, Any] = {"packages": list(facts["about"])} if "about" in facts else {}
             # Patching selects by pending updates itself, and proposes a dry run where they are unknown.
             is_implied = verb in {"patch", "estimate"} and tool in UPDATE_TOOLS and "limit" not in facts
             found += [(tool, selection | about)] if "asks" in facts or not is_implied else []

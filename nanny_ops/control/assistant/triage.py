@@ -148,6 +148,7 @@ class _Planner:
         named = [target for name in names for target in self._view.names.get(name.lower(), [])]
         for placeholder, values in (
             ("GUEST", [str(target.vmid) for target in named if target.vmid]),
+            ("TARGET", [str(target.vmid or target.name) for target in named]),
             ("NODE", [target.name for target in named if target.is_node]),
             ("PACKAGE", [*clause.arguments.get("packages", []), *excepted]),
         ):
