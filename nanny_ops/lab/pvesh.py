@@ -60,19 +60,22 @@ def perform(client: LabClient, command: str, path: str, parameters: dict[str, An
             raise Refused(f"400 Parameter verification failed.\n{reported}{usage(command)}") from error
         raise
     if isinstance(data, str) and data.startswith("UPID:"):
-        _follow(client, data)
+        _follow(client, data, own.get("output-format", "text"))
     else:
         print(written(data, own.get("output-format", "text")), end="")
 
 
-def _follow(client: LabClient, upid: str) -> None:
+def _follow(client: LabClient, upid: str, form: str) -> None:
     """Wait for a task, print its name and, on stderr, its failure, which does not affect the exit code."""
     try:
         output = client.finish(upid)
     except TaskFailed as error:
         output = error.output
         print(error.text, file=sys.stderr)
-    print("".join(f"{line}\n" for line in output) + upid)
+    if form == "json" and upid.split(":")[1] != client.node:  # what pvesh printed over there, as one string
+        print(json.dumps("".join(output) + json.dumps(upid)))
+    else:
+        print("".join(f"{line}\n" for line in output) + upid)
 
 
 def written(data: object, form: str) -> str:

@@ -1,7 +1,8 @@
 """Make a file of recordings fit to be committed: ``python tests/recorded/scrub.py DIRECTORY > pve-8.4.ndjson``.
 
 One line a recording. What only shapes are compared of (long texts, log lines, hardware, keys, certificates) becomes a
-word of the same type; secrets, timings and headers that never differ are left out.
+word of the same type; secrets, timings and headers that never differ are left out. The logs of migrations are kept
+whole, since the cause of a failure is read from them.
 """
 
 import json
@@ -43,7 +44,8 @@ def scrub(name: str, recorded: dict[str, Any]) -> dict[str, Any]:
     if polls := recorded.get("exec_status_polls"):
         kept["polled"] = polls[-1]
         kept["reaped"] = _answer(recorded["exec_status_after_reap"])
-    text: str = _HOST.sub("example.org", json.dumps(_worded(kept)))
+    worded = _worded(kept) | ({"task": kept["task"]} if task and kept["task"]["type"].endswith("migrate") else {})
+    text: str = _HOST.sub("example.org", json.dumps(worded))
     found: dict[str, Any] = json.loads(text)
     return found
 

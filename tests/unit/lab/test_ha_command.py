@@ -13,4 +13,4 @@ def test_the_status_shows_the_maintenance_mode(node: Node, capsys: pytest.Captur
     node.state.ha["ct:101"], fixed = HaResource("ct:101"), [str(node.lab.home), "pve1", ""]
     lines = ("crm-command node-maintenance enable pve2", "status", "add ct:102")
     assert [main([*fixed, *line.split()]) for line in lines] == [0, 0, 255]
-    assert "lrm pve2 (maintenance mode)" in capsys.readouterr().out
+    assert "lrm pve2 (maintenance mode, " in capsys.readouterr().out

@@ -1,5 +1,7 @@
-"""Endpoints for high availability. Only an installation without HA resources was recorded."""
+"""Endpoints for high availability. With resources they follow recordings of 9.2, and Proxmox's sources for 8.4."""
 
+import hashlib
+import time
 from dataclasses import replace
 from typing import Any
 
@@ -26,9 +28,32 @@ def groups(api: Api, _call: Call) -> Any:
     ]
 
 
+def change_group(api: Api, call: Call) -> None:
+    """Change whether the members of a group return to its best node. Raises Refusal."""
+    api.cluster.need_quorum()
+    if (group := api.cluster.ha_groups.get(call.text("group"))) is None:
+        raise Refusal(500, f"no such ha group '{call.text('group')}'")
+    api.cluster.ha_groups[group.name] = replace(group, nofailback=call.flag("nofailback", default=group.nofailback))
+
+
+def rules(api: Api, _call: Call) -> Any:
+    """Return the rules of 9.x."""
+    rows = []
+    for order, rule in enumerate(api.cluster.ha_rules.values(), 1):
+        row: Row = {"rule": rule.name, "resources": ",".join(rule.resources), "order": order, "digest": _digest(rule)}
+        if rule.nodes:
+            row |= {"type": "node-affinity", "nodes": rule.nodes} | ({"strict": 1} if rule.strict else {})
+        rows.append(row if rule.nodes else row | {"type": "resource-affinity", "affinity": rule.affinity})
+    return rows
+
+
+def _digest(section: object) -> str:
+    return hashlib.sha1(repr(section).encode()).hexdigest()
+
+
 def resources(api: Api, _call: Call) -> Any:
     """Return the managed guests."""
-    return [_resource(resource) for resource in api.cluster.ha.values()]
+    return [_listed(resource) for resource in api.cluster.ha.values()]
 
 
 def resource(api: Api, call: Call) -> Any:
@@ -37,12 +62,13 @@ def resource(api: Api, call: Call) -> Any:
 
 
 def change(api: Api, call: Call) -> None:
-    """Change a guest's requested state; the manager acts on it later. Raises Refusal."""
+    """Change a guest's requested state or failback; the manager acts on it later. Raises Refusal."""
     ha_resource, wanted = _find(api, call), call.text("state").replace("enabled", "started")
     api.cluster.need_quorum()
     if ha_resource.state == "error" and wanted != "disabled":
         raise Refusal(500, f"service '{ha_resource.sid}' in error state, must be disabled and fixed first")
-    api.cluster.ha[ha_resource.sid] = replace(ha_resource, wanted=wanted or ha_resource.wanted)
+    failback = call.flag("failback", default=ha_resource.failback)
+    api.cluster.update_ha(ha_resource.sid, wanted=wanted or ha_resource.wanted, failback=failback)
 
 
 def _find(api: Api, call: Call) -> HaResource:
@@ -61,6 +87,13 @@ def _resource(resource: HaResource) -> Row:
     return row | ({"group": resource.group} if resource.group else {})
 
 
+def _listed(resource: HaResource) -> Row:
+    """Return a resource as the list has it, without the settings that have their default."""
+    defaults = {"state": "started", "max_restart": 1, "max_relocate": 1}
+    row = {name: value for name, value in _resource(resource).items() if defaults.get(name) != value}
+    return row | {"digest": _digest(resource.sid)} | ({} if resource.failback else {"failback": 0})
+
+
 def current(api: Api, call: Call) -> Any:
     """Return the manager's status, seen from the node that answers."""
     cluster = api.cluster
@@ -69,51 +102,75 @@ def current(api: Api, call: Call) -> Any:
         {"id": "quorum", "type": "quorum", "node": call.answering, "status": text, "quorate": int(cluster.quorate)}
     ]
     if cluster.release != "8.4":
-        status = {"status": "standby (CRM watchdog standby)", "armed-state": "standby"}
+        armed, watchdog = ("armed", "active") if cluster.ha else ("standby", "standby")
+        status = {"status": f"{armed} (CRM watchdog {watchdog})", "armed-state": armed}
         rows.append({"id": "fencing", "type": "fencing", "node": call.answering} | status)
     return rows + (_managing(cluster, int(call.now)) if cluster.ha else [])
 
 
 def _managing(cluster: Cluster, now: int) -> list[Row]:
     """Return the rows of the master, of each node's local manager and of each managed guest."""
-    master = next(iter(cluster.nodes))
-    status = {"status": f"{master} (active)", "timestamp": now}
+    master, date = next(iter(cluster.nodes)), time.asctime(time.gmtime(now))
+    status = {"status": f"{master} (active, {date})", "timestamp": now}
     rows: list[Row] = [{"id": "master", "type": "master", "node": master} | status]
-    for node in cluster.nodes.values():
-        state = "active" if node.online else "old timestamp - dead?"
-        state = "maintenance mode" if node.name in cluster.ha_maintenance else state
-        status = {"status": f"{node.name} ({state})", "timestamp": now}
-        rows.append({"id": f"lrm:{node.name}", "type": "lrm", "node": node.name} | status)
-    return rows + [_service(cluster, resource) for resource in cluster.ha.values()]
+    for node in cluster.nodes:
+        state = _local_state(cluster, node)
+        watchdog = "" if cluster.release == "8.4" else f"watchdog {'standby' if state == 'idle' else 'active'}, "
+        status = {"status": f"{node} ({state}, {watchdog}{date})", "timestamp": now}
+        rows.append({"id": f"lrm:{node}", "type": "lrm", "node": node} | status)
+    return rows + [_service(cluster, resource) for resource in list(cluster.ha.values())]
+
+
+def _local_state(cluster: Cluster, node: str) -> str:
+    if node in cluster.ha_maintenance:
+        return "maintenance mode"
+    if not cluster.nodes[node].online:
+        return "old timestamp - dead?"
+    if node in cluster.ha_draining:
+        return "maintenance"
+    return "active" if any(_node_of(cluster, resource) == node for resource in list(cluster.ha.values())) else "idle"
+
+
+def _node_of(cluster: Cluster, resource: HaResource) -> str:
+    guest = cluster.guests.get(resource.vmid)
+    return guest.node if guest else ""
 
 
 def _service(cluster: Cluster, resource: HaResource) -> Row:
-    guest = cluster.guests.get(resource.vmid)
-    node = guest.node if guest else ""
+    node = _node_of(cluster, resource)
     return {
         "id": f"service:{resource.sid}",
         "type": "service",
         "sid": resource.sid,
         "node": node,
-        "state": resource.state,
+        "state": resource.shown_state,
         "request_state": resource.wanted,
         "crm_state": resource.state,
         "max_restart": resource.max_restart,
         "max_relocate": resource.max_relocate,
-        "status": f"{resource.sid} ({node}, {resource.state})",
+        "status": f"{resource.sid} ({node}, {resource.shown_state})",
         **({"group": resource.group} if resource.group else {}),
+        **({} if cluster.release == "8.4" else {"failback": int(resource.failback)}),
     }
 
 
 def manager(api: Api, call: Call) -> Any:
-    """Return the manager's own state."""
-    quorate = "1" if api.cluster.quorate else "0"
-    return {"manager_status": {"node_status": {}}, "quorum": {"node": call.answering, "quorate": quorate}}
+    """Return the manager's own state; it has forgotten the resources that it ignores."""
+    cluster, status = api.cluster, dict[str, Any](node_status={})
+    if cluster.ha:
+        known = [resource for resource in list(cluster.ha.values()) if resource.state != "ignored"]
+        status["service_status"] = {item.sid: {"state": item.state, "node": _node_of(cluster, item)} for item in known}
+        for name, node in cluster.nodes.items():
+            online = "online" if node.online else "unknown"
+            status["node_status"][name] = "maintenance" if name in cluster.ha_maintenance else online
+    return {"manager_status": status, "quorum": {"node": call.answering, "quorate": "1" if cluster.quorate else "0"}}
 
 
 _HA = "/cluster/ha"
 ROUTES = (
     Route("GET", f"{_HA}/groups", groups),
+    Route("PUT", f"{_HA}/groups/{{group}}", change_group),
+    Route("GET", f"{_HA}/rules", rules),
     Route("GET", f"{_HA}/resources", resources),
     Route("GET", f"{_HA}/resources/{{sid}}", resource),
     Route("PUT", f"{_HA}/resources/{{sid}}", change),

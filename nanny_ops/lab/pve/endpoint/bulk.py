@@ -26,6 +26,8 @@ def _start(api: Api, call: Call, worker: Worker) -> None:
         wanted = call.flag("force") or guest.onboot
         if not wanted or guest.template or api.cluster.power.read(guest).running:
             continue
+        if power.managed(api.cluster, guest.vmid):
+            continue
         worker.log(f"Starting {WORD[guest.kind]} {guest.vmid}")
         try:
             power.start_checked(api, guest, worker)

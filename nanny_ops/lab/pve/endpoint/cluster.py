@@ -31,7 +31,16 @@ def next_id(api: Api, call: Call) -> Any:
 def options(api: Api, _call: Call) -> Any:
     """Return the settings for all, and the tags that guests have."""
     tags = sorted({tag for guest in api.cluster.list_guests() for tag in guest.tags})
-    return {"description": "", "mac_prefix": "BC:24:11"} | ({"allowed-tags": tags} if tags else {})
+    found = {"allowed-tags": tags, "crs": api.cluster.crs}
+    return {"description": "", "mac_prefix": "BC:24:11"} | {name: value for name, value in found.items() if value}
+
+
+def change_options(api: Api, call: Call) -> None:
+    """Replace the options of the HA scheduler; the lab keeps no others. Raises Refusal."""
+    api.cluster.need_quorum()
+    if call.given.keys() != {"crs"}:
+        raise Refusal(501, "the lab changes only the option 'crs'")
+    api.cluster.crs = {name: value for name, _, value in (part.partition("=") for part in call.text("crs").split(","))}
 
 
 def api_version(_api: Api, _call: Call) -> Any:
@@ -117,6 +126,7 @@ ROUTES = (
     Route("GET", "/cluster/status", status),
     Route("GET", "/cluster/nextid", next_id),
     Route("GET", "/cluster/options", options),
+    Route("PUT", "/cluster/options", change_options),
     Route("GET", "/cluster/config/apiversion", api_version),
     Route("GET", "/cluster/config/nodes", members),
     Route("GET", "/cluster/config/totem", totem),

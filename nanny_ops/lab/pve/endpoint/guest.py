@@ -43,6 +43,7 @@ def current(api: Api, call: Call) -> Any:
     """Return a guest's current status."""
     guest, reading = find_guest(api, call)
     row = shape.guest_current(guest, reading, api.cluster.release, api.cluster.nodes[guest.node])
+    row |= {"running-machine": guest.behaviour.machine} if guest.behaviour.machine and reading.running else {}
     resource = next(
         (resource for resource in api.cluster.ha.values() if resource.vmid == guest.vmid and resource.managed), None
     )

@@ -1,10 +1,11 @@
 """Endpoints that move guests to other nodes; a container's disk is copied, a running machine's memory is not."""
 
 import time
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from nanny_ops.lab.pve import migration_check
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
@@ -12,11 +13,13 @@ from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.snapshot import check_lock
-from nanny_ops.lab.pve.state.task import Worker
-from nanny_ops.lab.pve.state.volume import Volume
+from nanny_ops.lab.pve.state.task import Work, Worker
 
 #: Copy rate of disks in bytes per second.
 COPIED = 120_000_000
+#: Seconds that a restart migration gives a container to shut down; it is not killed then.
+SHUTDOWN_TIMEOUT = 180
+TASKS = {"lxc": "vzmigrate", "qemu": "qmigrate"}
 
 
 def where(api: Api, call: Call) -> Any:
@@ -26,7 +29,8 @@ def where(api: Api, call: Call) -> Any:
     running = int(reading.running)
     if guest.kind == "lxc":
         return {"running": running, "allowed-nodes": others, "not-allowed-nodes": {}}
-    disks = [{"volid": volume.volid, "size": volume.size, "cdrom": 0} for volume in _local(api, guest)]
+    local = migration_check.local_volumes(api.cluster, guest)
+    disks = [{"volid": volume.volid, "size": volume.size, "cdrom": 0} for volume in local]
     nothing: dict[str, Any] = {"local_resources": [], "mapped-resources": [], "mapped-resource-info": {}}
     return nothing | {"running": running, "local_disks": disks, "allowed_nodes": others, "not_allowed_nodes": {}}
 
@@ -36,6 +40,7 @@ def migrate(api: Api, call: Call) -> Any:
     target = call.text("target")
     if target == call.node:
         raise call.parameter_error(target="target is local node.")
+    api.cluster.need_quorum()
     if target not in api.cluster.nodes:
         raise Refusal(500, f"no such cluster node '{target}'")
     guest, reading = find_guest(api, call)
@@ -45,72 +50,139 @@ def migrate(api: Api, call: Call) -> Any:
     sid = f"{'ct' if guest.kind == 'lxc' else 'vm'}:{guest.vmid}"
     if sid in api.cluster.ha and api.cluster.ha[sid].managed:
         return api.tasks.begin(call.node, "hamigrate", guest.vmid, call.caller.who, partial(_request, api, sid, target))
-    kind = "vzmigrate" if guest.kind == "lxc" else "qmigrate"
-    return api.tasks.begin(call.node, kind, guest.vmid, call.caller.who, partial(_migrate, api, call))
+    timeout = call.number("timeout", SHUTDOWN_TIMEOUT)
+    move = _Move(api, guest, target, call.flag("with-local-disks"), call.flag("force"), timeout)
+    return api.tasks.begin(call.node, TASKS[guest.kind], guest.vmid, call.caller.who, move.run)
+
+
+def by_manager(api: Api, guest: Guest, target: str) -> Work:
+    """Return the work of a migration that the HA manager begins; it copies disks and ignores replication."""
+
+    def work(worker: Worker) -> None:
+        worker.log("task started by HA resource agent")
+        _Move(api, guest, target, with_local_disks=True, force=True).run(worker)
+
+    return work
 
 
 def _request(api: Api, sid: str, target: str, worker: Worker) -> None:
     worker.log(f"Requesting HA migration for {sid.upper().replace(':', ' ')} to node {target}")
-    api.cluster.ha[sid] = replace(api.cluster.ha[sid], target=target)
+    api.cluster.update_ha(sid, requested_target=target)
 
 
-def _local(api: Api, guest: Guest) -> list[Volume]:
-    shared = {name for name, storage in api.cluster.storages.items() if storage.shared}
-    return [volume for volume in guest.volumes if volume.storage not in shared]
+@dataclass
+class _Move:
+    """One migration, in Proxmox VE's order: a container is shut down before its volumes are examined."""
 
+    api: Api
+    guest: Guest
+    target: str
+    with_local_disks: bool
+    force: bool
+    timeout: int = SHUTDOWN_TIMEOUT
 
-def _migrate(api: Api, call: Call, worker: Worker) -> None:
-    start_time = api.clock()
+    def run(self, worker: Worker) -> None:
+        began, restart = self.api.clock(), self.guest.kind == "lxc" and self._running
 
-    def say(line: str) -> None:
-        worker.log(f"{time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(api.clock()))} {line}")
+        def duration() -> str:
+            return f"(duration {_span(self.api.clock() - began)})"
 
-    try:
-        _move(api, call, worker, say)
-    except Refusal as error:
-        say(f"ERROR: migration aborted (duration {_span(api.clock() - start_time)}): {error.text}")
-        raise Refusal(500, "migration aborted") from error
-    say(f"migration finished successfully (duration {_span(api.clock() - start_time)})")
+        try:
+            self._prepare(worker)
+            self._transfer(worker, restart=restart)
+        except Refusal as error:
+            self._say(worker, f"ERROR: migration aborted {duration()}: {error.text}")
+            raise Refusal(500, "migration aborted") from error
+        if restart and not self._start_on_target(worker):
+            self._say(worker, f"ERROR: migration finished with problems {duration()}")
+            raise Refusal(500, "migration problems")
+        self._say(worker, f"migration finished successfully {duration()}")
 
+    @property
+    def _running(self) -> bool:
+        return self.api.cluster.power.read(self.guest).running
 
-def _move(api: Api, call: Call, worker: Worker, say: Any) -> None:
-    guest, reading = find_guest(api, call)
-    target = api.cluster.nodes[call.text("target")]
-    check_lock(guest)
-    if not target.online:
-        raise Refusal(500, f"ssh: connect to host {target.ip} port 22: No route to host")
-    if guest.kind == "qemu" and reading.running and _local(api, guest) and not call.flag("with-local-disks"):
-        raise Refusal(500, "can't live migrate attached local disks without with-local-disks option")
-    restart = reading.running and call.flag("restart") and guest.kind == "lxc"
-    if restart:
-        say(f"shutdown {WORD[guest.kind]} {guest.vmid}")
-        power.end(api, guest, worker, power.SHUTDOWN_TIMEOUT, force=True)
-    say(f"starting migration of {WORD[guest.kind]} {guest.vmid} to node '{target.name}' ({target.ip})")
-    for volume in guest.volumes:
-        if (storage := api.cluster.storages.get(volume.storage)) and not storage.on(target.name):
-            raise Refusal(500, f"storage '{storage.name}' is not available on node '{target.name}'")
-    _copy(api, guest, worker, say)
-    say("start final cleanup")
-    with api.lock:
-        guest.conf.pop("lock", None)
-        api.cluster.migrate(guest.vmid, target.name)
-    if restart:
-        say("start container on target node")
-        power.start_now(api, guest, worker)
+    def _say(self, worker: Worker, line: str) -> None:
+        worker.log(f"{time.strftime('%Y-%m-%d %H:%M:%S', time.gmtime(self.api.clock()))} {line}")
 
+    def _prepare(self, worker: Worker) -> None:
+        cluster, guest = self.api.cluster, self.guest
+        check_lock(guest)
+        migration_check.check_guest(cluster, guest, self.target, force=self.force)
+        if not cluster.nodes[self.target].online:
+            raise Refusal(500, "Can't connect to destination address using public key")
+        if guest.kind == "lxc" and self._running:
+            self._say(worker, f"shutdown CT {guest.vmid}")
+            power.end(self.api, guest, worker, self.timeout, force=False)
 
-def _copy(api: Api, guest: Guest, worker: Worker, say: Any) -> None:
-    with api.lock:
-        guest.conf["lock"] = "migrate"
-        api.cluster.save(guest, worker.task.pid)
-    try:
-        for volume in _local(api, guest):
-            say(f"found local volume '{volume.volid}' (in current VM config)")
+    def _transfer(self, worker: Worker, *, restart: bool) -> None:
+        guest, target = self.guest, self.api.cluster.nodes[self.target]
+        self._say(
+            worker, f"starting migration of {WORD[guest.kind]} {guest.vmid} to node '{target.name}' ({target.ip})"
+        )
+        with self.api.lock:
+            guest.conf["lock"] = "migrate"
+            self.api.cluster.save(guest, worker.task.pid)
+        try:
+            self._copy(worker)
+        except Refusal as error:
+            self._say(worker, f"ERROR: {error.text}")
+            self._say(worker, "aborting phase 1 - cleanup resources")
+            if restart:
+                self._say(worker, "start container on source node")
+                power.start_now(self.api, guest, worker)
+            raise
+        finally:
+            self.api.cluster.update(guest.vmid, lock=None)
+        if guest.kind == "lxc":
+            self._say(worker, "start final cleanup")
+        self._switch()
+
+    def _copy(self, worker: Worker) -> None:
+        cluster, guest = self.api.cluster, self.guest
+        say, local = partial(self._say, worker), migration_check.local_volumes(cluster, guest)
+        for volume in guest.volumes:
+            if guest.kind == "qemu" and volume in local:
+                say(f"found local disk '{volume.volid}' (attached)")
+            elif volume in local:
+                say(f"found local volume '{volume.volid}' (in current VM config)")
+            elif guest.kind == "lxc":
+                say(f"volume '{volume.volid}' is on shared storage '{volume.storage}'")
+        migration_check.check_volumes(cluster, guest, self.target, say, with_local_disks=self.with_local_disks)
+        if self.target in guest.behaviour.unreachable:
+            raise Refusal(500, f"ssh: connect to host {cluster.nodes[self.target].ip} port 22: Connection timed out")
+        for volume in local:
             worker.spend(volume.size / COPIED)
             say(f"volume '{volume.volid}' is '{volume.volid}' on the target")
-    except BaseException:
-        guest.conf.pop("lock", None)
-        raise
+        if guest.kind == "qemu" and self._running:
+            try:
+                migration_check.check_machine(cluster, guest, self.target)
+                power.check_start(self.api, guest, self.target)
+            except Refusal as error:
+                say(f"[{self.target}] {error.text}")
+                raise Refusal(500, "online migrate failure - remote command failed with exit code 255") from error
+
+    def _switch(self) -> None:
+        """Move the configuration; a replication to the target turns round."""
+        cluster, source = self.api.cluster, self.guest.node
+        with self.api.lock:
+            cluster.migrate(self.guest.vmid, self.target)
+            for name, job in list(cluster.replications.items()):
+                if (job.vmid, job.target) == (self.guest.vmid, self.target):
+                    cluster.replications[name] = replace(job, target=source)
+
+    def _start_on_target(self, worker: Worker) -> bool:
+        """Start a container where it is now; one that does not start stays there."""
+        command = f"/usr/bin/ssh root@{self.api.cluster.nodes[self.target].ip} pct start {self.guest.vmid}"
+        self._say(worker, "start container on target node")
+        self._say(worker, f"# {command}")
+        try:
+            power.start_now(self.api, self.guest, worker)
+        except Refusal as error:
+            self._say(worker, error.text)
+            self._say(worker, f"ERROR: command '{command}' failed: exit code 255")
+            return False
+        return True
 
 
 def _span(seconds: float) -> str:

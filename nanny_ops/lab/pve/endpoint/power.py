@@ -2,7 +2,6 @@
 
 import threading
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -59,11 +58,11 @@ def _request_start(api: Api, resource: HaResource, _worker: Worker) -> None:
     if resource.state == "error":
         command = f"ha-manager set {resource.sid} --state started"
         raise Refusal(500, f"command '{command}' failed: exit code 255")
-    api.cluster.ha[resource.sid] = replace(resource, wanted="started")
+    api.cluster.update_ha(resource.sid, wanted="started")
 
 
 def _request_stop(api: Api, resource: HaResource, timeout: int, _worker: Worker) -> None:
-    api.cluster.ha[resource.sid] = replace(api.cluster.ha[resource.sid], requested_timeout=timeout)
+    api.cluster.update_ha(resource.sid, requested_timeout=timeout)
 
 
 def _start(api: Api, call: Call, worker: Worker) -> None:
@@ -90,6 +89,7 @@ def start_now(api: Api, guest: Guest, worker: Worker) -> None:
         if guest.pending:
             guest.apply_pending()
             api.cluster.save(guest, worker.task.pid)
+    check_start(api, guest, guest.node)
     worker.spend(1)
     try:
         api.cluster.power.start(guest)
@@ -101,6 +101,17 @@ def start_now(api: Api, guest: Guest, worker: Worker) -> None:
         raise
     if api.cluster.release != "8.4" and guest.kind == "lxc" and not may_nest(guest):
         worker.warn(NESTING)
+
+
+def check_start(api: Api, guest: Guest, node: str) -> None:
+    """Raise Refusal if a guest does not start on a node."""
+    if script := str(guest.conf.get("hookscript", "")):
+        storage = api.cluster.storages.get(script.partition(":")[0])
+        if storage is None or script not in {volume.volid for volume in storage.volumes_on(node)}:
+            raise Refusal(500, f"hookscript error for {guest.vmid} on pre-start: script '{script}' does not exist")
+    if node in guest.behaviour.fails_on:
+        container = f"startup for container '{guest.vmid}' failed"
+        raise Refusal(500, container if guest.kind == "lxc" else "start failed: QEMU exited with code 1")
 
 
 def may_nest(guest: Guest) -> bool:

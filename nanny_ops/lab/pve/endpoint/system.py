@@ -78,9 +78,11 @@ def processors(api: Api, _call: Call) -> Any:
     return api.shuffled([{"name": name, "vendor": vendor, "custom": 0} for name, vendor in known])
 
 
-def machines(api: Api, _call: Call) -> Any:
+def machines(api: Api, call: Call) -> Any:
     """Return the types of machines."""
     known = software.machines(api.cluster.release)
+    if newer := api.cluster.nodes[call.node].qemu:
+        known += [(f"pc-{kind}-{newer}", kind, newer) for kind in ("i440fx", "q35")]
     return [{"id": name, "type": kind, "version": version} for name, kind, version in known]
 
 

@@ -16,9 +16,28 @@ class HaResource:
     #: Seconds that a stop was asked for with, which the manager has not seen yet; and those of the stop under way.
     requested_timeout: int | None = None
     timeout: int | None = None
-    #: Where it is to move, and the node in maintenance mode that it returns to.
+    #: Where it was asked to move, where it is moving, and the node in maintenance mode that it returns to.
+    requested_target: str = ""
     target: str = ""
     maintenance_node: str = ""
+    #: Whether it returns to the node that its rule prefers; on 8.x its group says so.
+    failback: bool = True
+    #: False from a change of its state until it is known to run.
+    confirmed: bool = True
+    #: Failed starts on its node, and the nodes on which it has not started.
+    failed_starts: int = 0
+    failed_nodes: tuple[str, ...] = ()
+
+    @property
+    def shown_state(self) -> str:
+        """Return the state as the status has it, which runs ahead of the manager."""
+        if not self.managed:
+            return "ignored"
+        if self.state == "stopped":
+            return {"started": "starting", "disabled": "disabled"}.get(self.wanted, "stopped")
+        if self.state == "started":
+            return "starting" if not self.confirmed else "started" if self.wanted == "started" else "stopping"
+        return "queued" if self.state == "ignored" else self.state
 
     @property
     def managed(self) -> bool:
@@ -39,3 +58,14 @@ class HaGroup:
     nodes: str
     restricted: bool = False
     nofailback: bool = False
+
+
+@dataclass(frozen=True)
+class HaRule:
+    """One rule of 9.x: of node affinity with ``nodes``, else of ``positive`` or ``negative`` resource affinity."""
+
+    name: str
+    resources: tuple[str, ...]
+    nodes: str = ""
+    strict: bool = False
+    affinity: str = ""

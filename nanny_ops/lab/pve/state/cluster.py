@@ -2,10 +2,11 @@
 
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Any
 
 from nanny_ops.lab.pve.refusal import Refusal
-from nanny_ops.lab.pve.state.availability import HaGroup, HaResource
+from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
 from nanny_ops.lab.pve.state.guest import CONF_DIRECTORY, WORD, Guest, Kind, Power, Records
 from nanny_ops.lab.pve.state.job import BackupJob, Replication
 from nanny_ops.lab.pve.state.node import Node
@@ -63,6 +64,11 @@ class Cluster:
     ha_groups: dict[str, HaGroup] = field(default_factory=dict)
     #: Nodes in HA maintenance mode.
     ha_maintenance: set[str] = field(default_factory=set)
+    #: Nodes whose local manager is in the state ``maintenance``, which outlasts the mode while it has guests.
+    ha_draining: set[str] = field(default_factory=set)
+    ha_rules: dict[str, HaRule] = field(default_factory=dict)
+    #: The options of the HA scheduler, such as ``ha-auto-rebalance``.
+    crs: dict[str, str] = field(default_factory=dict)
     ceph: Ceph | None = None
     #: True after ``pvecm create``: a cluster of one node is one too.
     created: bool = False
@@ -133,6 +139,12 @@ class Cluster:
             self.records.remove(guest)
             guest.node = self.nodes[node].name
             self.records.write(guest)
+
+    def update_ha(self, sid: str, **changes: Any) -> None:
+        """Change fields of an HA resource, unless it was removed meanwhile."""
+        with self._lock:
+            if resource := self.ha.get(sid):
+                self.ha[sid] = replace(resource, **changes)
 
     def forget(self, vmid: int) -> None:
         """Remove a guest of which nothing but the configuration was made."""

@@ -27,6 +27,11 @@ class Behaviour:
     heeds_shutdown: bool = True
     #: Seconds that it then takes, as a database may; one that is not waited for ends by itself later.
     shutdown_seconds: float = 0.0
+    #: Nodes on which it does not start, and nodes to which its migration breaks off.
+    fails_on: set[str] = field(default_factory=set)
+    unreachable: set[str] = field(default_factory=set)
+    #: The machine type that it runs with, such as ``pc-q35-9.2+pve1``; empty if its QEMU does not say.
+    machine: str = ""
     #: The guest agent runs in it.
     agent_answers: bool = True
     #: Seconds after its start before which the guest agent has not come up.

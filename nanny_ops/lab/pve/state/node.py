@@ -62,6 +62,8 @@ class Node:
     zfs: tuple[ZfsPool, ...] = ()
     #: Its pending updates; None means the usual ones of its release.
     updates: tuple[Update, ...] | None = None
+    #: The version of the newest machine types, such as ``9.2``, if its QEMU is newer than that of its release.
+    qemu: str = ""
     subscription: str = "notfound"
     timezone: str = "Etc/UTC"
     #: Daemons that do not run, such as ``pvedaemon`` and ``pveproxy``.

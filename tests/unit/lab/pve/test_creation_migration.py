@@ -121,7 +121,7 @@ def test_a_running_container_moves_with_a_restart() -> None:
 
 @pytest.mark.rows("PVE-18")
 def test_what_forbids_a_move_is_told_by_the_tasks_log_only() -> None:
-    asked = asking()
+    asked = asking(nodes=3)
     asked.api.cluster.update(103, lock="backup")
     assert asked.task("/nodes/pve1/lxc/103/migrate?target=pve2") == "migration aborted"
     asked.api.cluster.update(103, lock=None)

@@ -1,11 +1,13 @@
 """The HA manager acts by itself, some time after it was asked."""
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from nanny_ops.lab.pve.ha_manager import Manager
-from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.availability import HaResource, HaRule
+from tests.fakes.simulated_pve import SimulatedPve
 from tests.unit.lab.pve.pretended import Asking, asking
 
 LXC, QEMU = "/nodes/pve1/lxc", "/nodes/pve1/qemu"
@@ -68,3 +70,37 @@ def test_an_ignored_guest_is_started_directly() -> None:
     manager.act()
     assert asked.get(f"{LXC}/103/status/current")["status"] == "running"
     assert replace(asked.api.cluster.ha["ct:103"], state="").wanted == "ignored"
+
+
+def test_a_resource_that_is_removed_during_a_round_stays_removed() -> None:
+    asked, manager = managed(101)
+    cluster = asked.api.cluster
+    cluster.ha["vm:203"] = HaResource("vm:203")
+    cluster.power.stop(cluster.guests[101])
+    asked.api.tasks.conduct = lambda work: (cluster.ha.clear(), work())
+    manager.act()
+    assert cluster.ha == {}
+
+
+def test_a_container_that_cannot_leave_a_node_in_maintenance_mode_stays_down(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, ha=True, mp0="/srv,mp=/srv")
+    pve.state.ha_maintenance.add("pve1")
+    pve.rounds(20)
+    assert (pve.running(), pve.state.ha["ct:101"].state, len(pve.done("vzmigrate"))) == ({}, "relocate", 19)
+    pve.state.ha_maintenance.clear()
+    pve.rounds(3)
+    assert (pve.running(), pve.state.ha_draining) == ({101: "pve1"}, {"pve1"})
+
+
+def test_failback_and_rebalancing_undo_a_requested_move(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, node="pve2", ha=True)
+    pve.add(102, node="pve2", ha=True)
+    pve.add(103, node="pve2", ha=True)
+    pve.state.ha_rules["first"] = HaRule("first", ("ct:101",), "pve1")
+    pve.rounds(5)
+    assert pve.running() == {101: "pve1", 102: "pve2", 103: "pve2"}
+    pve.state.crs = {"ha-auto-rebalance": "1"}
+    pve.rounds(5)
+    assert sorted(pve.running().values()) == ["pve1", "pve2", "pve3"]
