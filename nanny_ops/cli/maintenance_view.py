@@ -10,7 +10,7 @@ from nanny_ops.cli.exit_code import FAILED, INTERRUPTED
 from nanny_ops.cli.table import Column, age, show, show_one
 from nanny_ops.cli.value_format import format_duration, printable
 from nanny_ops.client import Client
-from nanny_ops.protocol.maintenance import Maintenance, MaintenanceNode
+from nanny_ops.protocol.maintenance import GuestPlacement, Maintenance, MaintenanceNode
 
 COLUMNS: dict[str, Column] = {
     "maintenance": "id",
@@ -42,8 +42,9 @@ def show_maintenance(found: Maintenance, *, as_json: bool) -> None:
                 "guest": f"{guest.vmid} {guest.name}",
                 "home": node.name,
                 "method": guest.method,
-                "to": "by HA" if guest.method == "ha" else guest.target,
-                "last seen": "" if _is_plan(found) else guest.location or "gone",
+                "to": guest.target,
+                "last seen": "" if _is_plan(found) else _whereabouts(guest),
+                "unplanned downtime": format_duration(guest.downtime_seconds) if guest.downtime_seconds else "",
                 "local disks": ", ".join(guest.local_disks),
                 "reason": guest.reason,
             }
@@ -51,6 +52,8 @@ def show_maintenance(found: Maintenance, *, as_json: bool) -> None:
             for guest in node.guests
         ]
     )
+    if notes := [f"{node.name}: {note}" for node in found.nodes for note in node.notes]:
+        print("", *map(printable, notes), sep="\n")
     gates = [(node, gate) for node in found.nodes for gate in node.gates if gate.state != "ok"]
     own_reason = [(node, gate) for node, gate in gates if gate.name != "room" and not _blocked(node, gate.name)]
     _table([{"node": node.name, "gate": g.name, "state": g.state, "reason": g.reason} for node, g in own_reason])
@@ -88,6 +91,10 @@ def _lost(reason: str, seconds: float) -> None:
 
 def _is_plan(found: Maintenance) -> bool:
     return found.request.policy.mode != "apply"
+
+
+def _whereabouts(guest: GuestPlacement) -> str:
+    return (guest.location if guest.running else f"{guest.location}, stopped") if guest.location else "gone"
 
 
 def _blocked(node: MaintenanceNode, gate: str) -> bool:

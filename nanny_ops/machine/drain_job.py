@@ -2,19 +2,22 @@
 
 import shutil
 from collections.abc import Callable
-from contextlib import closing, nullcontext
+from contextlib import closing, nullcontext, suppress
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.drain import reading
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.evacuation import Evacuation
+from nanny_ops.machine.drain.journal import Journal
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.verbs import DrainJob, JobResult, ProxmoxAccess
 from nanny_ops.protocol.drain import DrainSpec, spec_problem
 from nanny_ops.protocol.operation import Outcome
+
+_FAILURES = (MachineError, OSError, *PARSE_ERRORS)
 
 
 def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxAccess], access.ApiClient]) -> JobResult:
@@ -34,18 +37,26 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
 
 def execute(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
     """Do what a spec says. A check that fails is ``blocked``, since it has changed nothing and is tried again."""
-    failure = Outcome.BLOCKED if spec.action == "check" else Outcome.PARTIAL
     try:
+        journal = Journal(directory.parent, spec.maintenance_id)
         if spec.action == "check":
-            return JobResult(outcome=Outcome.OK.value, reason="", reading=reading.read(cluster, spec.guests))
-        work = Evacuation(directory, spec, cluster)
-        work.evacuate() if spec.action == "evacuate" else work.restore()
-    except (MachineError, OSError) as error:
-        return _result(failure, str(error))
-    except PARSE_ERRORS as error:
-        return _result(failure, describe_unexpected("the cluster", error))
-    failure = Outcome.CANCELLED if work.cancelled else Outcome.TIMED_OUT if work.timed_out else failure
-    return _result(failure if work.problems else Outcome.OK, " ".join([*work.problems, *sorted(work.notes)]))
+            return JobResult(outcome=Outcome.OK.value, reason="", reading=reading.read(cluster, spec.guests, journal))
+    except _FAILURES as error:
+        return _result(Outcome.BLOCKED if spec.action == "check" else Outcome.PARTIAL, _describe(error))
+    work, vmids, found = Evacuation(directory, spec, cluster, journal), {*spec.guests, *journal.guests}, None
+    try:
+        {"evacuate": work.evacuate, "start": work.start, "restore": work.restore}[spec.action]()
+    except _FAILURES as error:
+        work.problems.append(_describe(error))
+    with suppress(*_FAILURES):  # the next check tells where the guests are
+        found = reading.locate(cluster, vmids, journal)
+    failure = Outcome.CANCELLED if work.cancelled else Outcome.TIMED_OUT if work.timed_out else Outcome.PARTIAL
+    reason = " ".join([*work.problems, *sorted(work.notes)])
+    return JobResult(outcome=(failure if work.problems else Outcome.OK).value, reason=reason, reading=found)
+
+
+def _describe(error: Exception) -> str:
+    return str(error) if isinstance(error, MachineError | OSError) else describe_unexpected("the cluster", error)
 
 
 def _result(outcome: Outcome, reason: str) -> JobResult:

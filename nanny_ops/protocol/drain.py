@@ -13,8 +13,9 @@ MAX_GUESTS, MAX_PARALLEL, MAX_TIMEOUT = 2000, 16, 86_400
 #: Characters of a gate's reason.
 REASON_CAP = 1000
 NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,62}")
+_MACHINE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?(?:\+pve(\d+))?")
 
-DrainAction = Literal["check", "evacuate", "restore"]
+DrainAction = Literal["check", "evacuate", "start", "restore"]
 GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests", "members"]
 #: ``waiting`` and ``unknown`` may pass by themselves; ``failed`` needs a person.
 GateState = Literal["ok", "waiting", "unknown", "failed"]
@@ -37,10 +38,13 @@ class DrainSpec:
 
     action: DrainAction
     maintenance_id: str
-    #: For ``check`` guests to report wherever they are; for ``evacuate`` all guests that run on the node; for
-    #: ``restore`` those to start because the reboot stopped them.
+    #: For ``check`` guests to report wherever they are; for ``evacuate`` all guests that it may change; for ``start``
+    #: and ``restore`` those to start because the reboot stopped them.
     guests: list[int] = field(default_factory=list)
     moves: list[GuestMove] = field(default_factory=list)
+    #: For ``evacuate``: guests that keep running on the node, and stopped ones that its boot must not start.
+    staying: list[int] = field(default_factory=list)
+    stopped: list[int] = field(default_factory=list)
     parallel: int = 1
     timeout_seconds: int = 600
 
@@ -77,6 +81,10 @@ class DrainPeer:
     missing_bridges: Names = field(default_factory=list)
     #: Whether its CPU is of another model and lacks features of the drained node's; read only if a guest uses them.
     lesser_cpu: bool = False
+    #: Those hook scripts on local storage that the guests need and it has.
+    hookscripts: Names = field(default_factory=list)
+    #: The newest machine type of its QEMU; read only if a VM reports its own.
+    machine: Name = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,6 +95,28 @@ class DrainDisk:
     storage: Name
     size: Amount
     shared: bool
+    #: Such as ``lvmthin``; empty if unknown.
+    storage_type: Name = ""
+    #: The snapshots that include it.
+    snapshots: Names = field(default_factory=list)
+    #: False if the replication of its guest leaves it out.
+    replicate: bool = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class HaRules:
+    """Where HA lets a guest run, by its group in Proxmox VE 8 or its rules in 9."""
+
+    #: The group or node affinity rule, its nodes with their priorities, and whether it forbids other nodes.
+    name: Name = ""
+    nodes: dict[Name, int] = field(default_factory=dict)
+    strict: bool = False
+    #: Whether the HA manager moves it to the node with the highest priority by itself.
+    failback: bool = False
+    #: The managed guests of this reading that must share its node while they run.
+    together: Annotated[list[Amount], MaxLen(2 * MAX_GUESTS)] = field(default_factory=list)
+    #: Nodes with a guest that must not share its node.
+    apart: Names = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -102,14 +132,24 @@ class DrainGuest:
     lock: Name = ""
     cpus: Amount = 0
     memory: Amount = 0
+    #: Whether it ran when a migration began that has neither succeeded nor been undone.
+    unfinished_move: bool = False
+    #: For how long failed migrations of this maintenance have left it down.
+    downtime_seconds: Amount = 0
+    #: Whether the node's boot starts it; read only for guests of the agent's node.
+    onboot: bool = False
     disks: Annotated[list[DrainDisk], MaxLen(1024)] = field(default_factory=list)
     bridges: Names = field(default_factory=list)
-    #: Keys of its configuration that tie it to the node: passed-through devices, bind mounts, local ISO images.
+    #: Keys of its configuration that tie it to the node: devices, bind mounts, local ISO images, encryption.
     local_resources: Names = field(default_factory=list)
     #: Whether it is a VM that sees all features of its node's CPU.
     host_cpu: bool = False
     #: Nodes to which its disks are replicated.
     replicas: Names = field(default_factory=list)
+    hookscript: DrainDisk | None = None
+    #: The machine type that a VM runs with, such as ``pc-q35-9.2+pve1``.
+    machine: Name = ""
+    ha_rules: HaRules | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -121,11 +161,13 @@ class ClusterReading:
     gates: Annotated[list[Gate], MaxLen(16)]
     peers: Annotated[list[DrainPeer], MaxLen(256)]
     guests: Annotated[list[DrainGuest], MaxLen(2 * MAX_GUESTS)]
+    #: Whether the HA manager moves guests to nodes with less load; read only if a guest is managed.
+    rebalancing: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
 class DrainResult(OrderResult):
-    """The result of a drain order; a successful ``check`` has a reading."""
+    """The result of a drain order; the reading of any action but ``check`` only says where the guests are."""
 
     reading: ClusterReading | None = None
 
@@ -137,6 +179,12 @@ def gate(name: GateName, problems: list[str], state: GateState = "waiting") -> G
     return Gate(name=name, state=state if problems else "ok", reason=truncated)
 
 
+def machine_version(machine: str) -> tuple[int, int, int]:
+    """Return the version of a machine type and its revision by Proxmox; zeros if it has none."""
+    match = _MACHINE.search(machine)
+    return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else (0, 0, 0)
+
+
 def spec_problem(spec: DrainSpec) -> str:
     """Return why a spec is malformed; "" if it is not."""
     if not 1 <= spec.parallel <= MAX_PARALLEL or not 1 <= spec.timeout_seconds <= MAX_TIMEOUT:
@@ -145,4 +193,6 @@ def spec_problem(spec: DrainSpec) -> str:
         return "The order has too many guests or names no maintenance."
     if any(move.vmid not in spec.guests or not NODE_NAME.fullmatch(move.target) for move in spec.moves):
         return "A migration names an invalid guest or node."
+    if not {*spec.staying, *spec.stopped}.issubset(spec.guests):
+        return "The order keeps a guest on the node that it does not list."
     return ""

@@ -43,6 +43,8 @@ RESTART = "restart"
 
 #: Reads its cluster for a maintenance, moves its guests away and brings them back.
 DRAIN = "drain"
+#: Reports what Proxmox VE would refuse, moves HA guests to their planned target, and undoes a failed migration.
+GUARDED_DRAIN = "guarded-drain"
 
 #: Reports its policy and its permissions in Proxmox VE again on request.
 QUESTIONS = "questions"
@@ -62,6 +64,7 @@ FEATURES: dict[str, str] = {
     INVESTIGATION: "investigations",
     RESTART: "restarts of services",
     DRAIN: "node maintenance",
+    GUARDED_DRAIN: "targets and downtime of HA guests, and stopped guests with onboot, in a node maintenance",
     QUESTIONS: "nothing; changes are reported sooner",
 }
 
@@ -76,5 +79,6 @@ ANNOUNCED: tuple[str, ...] = (
     DRY_RUN_PROBES,
     START_STOPPED,
     QEMU,
+    GUARDED_DRAIN,
     QUESTIONS,
 )

@@ -51,7 +51,7 @@ class MaintenanceRequest(MaintenanceOptions):
     policy: PatchTerms
     reboot: RebootRule = "if-required"
     reboot_timeout_seconds: RebootTimeout = 900
-    #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
+    #: Shell patterns; targets that share a matching tag are members of one service.
     service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
     #: Nothing starts that is expected to end after this time, in ISO 8601.
     until: Annotated[str, MaxLen(64)] = ""
@@ -60,7 +60,7 @@ class MaintenanceRequest(MaintenanceOptions):
 
 @dataclass(frozen=True, kw_only=True)
 class GuestPlacement:
-    """What happens to a running guest; for the method ``ha`` the HA manager may choose another ``target``."""
+    """What happens to a running guest; with an outdated agent, the HA manager chooses the target of an HA guest."""
 
     vmid: int
     kind: str
@@ -72,6 +72,12 @@ class GuestPlacement:
     transfer_bytes: int = 0
     #: The node on which it was last seen; empty if it was destroyed.
     location: str = ""
+    #: Whether it ran when it was last seen.
+    running: bool = True
+    #: True from its first migration on, also a failed one that left it down; from then on it must run.
+    moved: bool = False
+    #: For how long failed migrations have left it down.
+    downtime_seconds: int = 0
     reason: str = ""
 
 
@@ -86,6 +92,10 @@ class MaintenanceNode:
     reason: str = ""
     gates: list[Gate] = field(default_factory=list)
     guests: list[GuestPlacement] = field(default_factory=list)
+    #: Stopped guests that the node's boot would start; their option ``onboot`` is off until the node is done.
+    kept_stopped: list[int] = field(default_factory=list)
+    #: What else the plan changes for the time of the maintenance, and what it could not check.
+    notes: list[str] = field(default_factory=list)
     #: Pending packages, or those installed once ``patched``; both are null while unknown.
     package_count: int | None = None
     reboot_required: bool | None = None

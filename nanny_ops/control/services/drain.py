@@ -35,8 +35,9 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
         return Draft(target="host", spec=to_builtins(request))
 
     def read_result(self, result: DrainResult, *, succeeded: bool) -> dict[str, Any]:
-        """Return the reading of a successful check."""
-        return {"reading": to_builtins(result.reading) if succeeded else None}
+        """Return the reading; that of a failed order says where it has left the guests."""
+        del succeeded
+        return {"reading": to_builtins(result.reading)}
 
 
 KIND = DrainKind()

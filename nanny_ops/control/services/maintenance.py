@@ -70,7 +70,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
-        if node is None or not node.drained or child.request.get("action") == "check":
+        if node is None or not node.drained or child.request.get("action") in ("check", "start"):
             return ""
         moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
         other = store.conflicting_order(tx, run.progress.scope, moved, micros(now))
@@ -218,7 +218,7 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     if force and node is not None and node.drained:
         guests = ", ".join(str(guest.vmid) for guest in node.guests) or "none"
         node.reason = f"Check Ceph's noout flag, the HA maintenance mode of {node.name}, and its guests: {guests}."
-        run.end(Outcome.CANCELLED, f"Aborted by {actor} with nothing undone. {node.reason}")
+        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", node.reason, *node.notes]))
     else:
         maintenance_step.rewind(run)
         run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")

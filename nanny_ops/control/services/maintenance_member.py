@@ -49,7 +49,8 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         host = fleet.find((scope, host_key(agent.id)))
         rebooted = [*filter(None, [host]), *find(staying if maintenance_order.needs_reboot(run, node) else [])]
         leaving = [guest for guest in containers if guest.location == node.name]
-        managed = find([guest for guest in leaving if guest.method == "ha"])
+        by_manager = leaving if maintenance_order.is_outdated(run, node) else []
+        managed = find([guest for guest in by_manager if guest.method == "ha"])
         for cause, groups in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
             if both := fleet.find_service_pair(groups):
                 yield Obstacle("permanent", f"{cause} both {both}; {OR_IGNORE}.")

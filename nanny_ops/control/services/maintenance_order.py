@@ -13,6 +13,7 @@ from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.upkeep import host_key
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
+from nanny_ops.protocol.feature import GUARDED_DRAIN
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.patch import PatchRequest
@@ -30,6 +31,11 @@ def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     if agent is None:
         raise NotFound(f"The agent of {node.name} is no longer in this team.")
     return agent
+
+
+def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    """Return whether a node's agent leaves HA guests to the HA manager and undoes no migration. Raises NotFound."""
+    return GUARDED_DRAIN not in agent_of(run, node).features
 
 
 def draft(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> Operation:
@@ -84,9 +90,18 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> tupl
             seconds = request.reboot_timeout_seconds
             return "reboot", RebootRequest(agent_id=node.agent_id, reason="Node maintenance", timeout_seconds=seconds)
         case "evacuate":
-            own = [guest for guest in node.guests if guest.method in ("live", "restart")]
-            moves = [GuestMove(vmid=guest.vmid, target=guest.target) for guest in own if guest.location == node.name]
-            return "drain", replace(moving, action="evacuate", moves=moves)
+            methods = ("live", "restart") if is_outdated(run, node) else ("live", "restart", "ha")
+            here = [guest for guest in node.guests if guest.location == node.name]
+            return "drain", replace(
+                moving,
+                action="evacuate",
+                guests=sorted({*check.guests, *node.kept_stopped}),
+                moves=[GuestMove(vmid=guest.vmid, target=guest.target) for guest in here if guest.method in methods],
+                staying=[guest.vmid for guest in here if guest.method == "stay"],
+                stopped=node.kept_stopped,
+            )
+        case "settle" if run.progress.start == "due":
+            return "drain", replace(moving, action="start", guests=run.progress.interrupted)
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
     return "drain", check

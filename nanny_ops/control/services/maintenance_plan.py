@@ -1,16 +1,19 @@
 """Decide from a reading where the guests of a node go, and which gates are closed."""
 
-from collections import Counter
+from collections.abc import Collection
 from dataclasses import replace
 
+from nanny_ops.control.services.maintenance_obstacle import free_memory, local_disks, obstacle, shortfall, space
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, Votes, gate
-from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceOptions, Method
+from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
 
-#: The share of a node's memory that may be in use after guests have moved to it.
-MEMORY_SHARE = 0.9
 #: Gates that the agent evaluates; one that it does not report is unknown.
 REPORTED: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
 DOWNTIME_OPTION = "--allow-downtime"
+OUTDATED = (
+    "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
+    "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
+)
 
 
 def cluster_gates(reading: ClusterReading) -> list[Gate]:
@@ -25,58 +28,137 @@ def running_here(reading: ClusterReading) -> list[DrainGuest]:
     return [guest for guest in reading.guests if guest.running and guest.node == reading.node]
 
 
-def place(reading: ClusterReading, options: MaintenanceOptions) -> tuple[list[GuestPlacement], list[Gate]]:
+def started_by_boot(reading: ClusterReading, interrupted: Collection[int] = ()) -> list[DrainGuest]:
+    """Return the stopped guests that a boot of the node would start, apart from those that we have stopped."""
+    stopped = (guest for guest in reading.guests if guest.node == reading.node and not guest.running)
+    return [guest for guest in stopped if guest.onboot and not guest.unfinished_move and guest.vmid not in interrupted]
+
+
+def place(
+    reading: ClusterReading, options: MaintenanceOptions, *, outdated: bool = False, rebooting: bool = False
+) -> tuple[list[GuestPlacement], list[Gate]]:
     """Return a placement for each running guest, and the gates ``room`` and ``guests``.
 
-    The largest guest goes first, to a node that has its replica, or else to the one with the most free memory.
+    Guests with a choice of nodes come last, and among equals the largest first. Each goes to the node that its HA rule
+    prefers, then to one that has its replica, then to the one with the most free memory.
     """
     peers = {peer.name: peer for peer in reading.peers}
-    placements, no_capacity, tied = [], list[str](), list[str]()
-    guests = sorted(running_here(reading), key=lambda guest: (-guest.memory, guest.vmid))
-    for guest in guests:
-        # The HA manager moves its guests off a node in maintenance mode whatever the options say.
-        may_stay = not guest.ha or reading.votes is None
-        if reason := _obstacle(guest, options, standalone=reading.votes is None, may_stay=may_stay):
-            stays = options.allow_downtime and may_stay
+    placements, no_capacity, tied = list[GuestPlacement](), list[str](), list[str]()
+    standalone = reading.votes is None
+    for bundle in _bundles(reading):
+        causes = {guest.vmid: obstacle(guest, options, standalone=standalone) for guest in bundle}
+        stuck = next((vmid for vmid, (cause, _) in causes.items() if cause), None)
+        tried = {name: _try(bundle, peer, reading) for name, peer in peers.items()}
+        if stuck is None and (fitting := [name for name, (_, lack) in tried.items() if not lack]):
+            best = max(fitting, key=lambda name: _rank(bundle[0], peers[name]))
+            peers[best] = tried[best][0]
+            placements += [_placement(guest, _method(guest), target=best) for guest in bundle]
+            continue
+        for guest in bundle:
+            # An outdated agent leaves HA guests to the manager, which moves them whatever the options say.
+            may_stay = not (guest.ha and outdated) or standalone
+            stays, (cause, remedy) = options.allow_downtime and may_stay, causes[guest.vmid]
+            if stuck is None:
+                text = ", ".join(f"{name} {lack}" for name, (_, lack) in list(tried.items())[:4])
+                text = text or "No other node is online"
+            else:
+                text = f"It {cause or f'must share its node with guest {stuck}, which cannot move'}"
+            reason = f"{text}." if stays else f"{text}; {_remedies(remedy, may_stay=may_stay)}."
             placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
-            tied += [] if stays else [f"Guest {guest.vmid}: {reason}"]
-        elif fitting := [peer for peer in peers.values() if not _shortfall(guest, peer)]:
-            best = max(fitting, key=lambda peer: (peer.name in guest.replicas, _free_memory(peer)))
-            peers[best.name] = _with_guest(best, guest)
-            method: Method = "ha" if guest.ha else "live" if guest.kind == "qemu" else "restart"
-            placements.append(_placement(guest, method, target=best.name))
-        else:
-            shortfalls = ", ".join(f"{peer.name} lacks {_shortfall(guest, peer)}" for peer in list(peers.values())[:4])
-            reason, stays = f"{shortfalls or 'No other node is online'}.", options.allow_downtime and may_stay
-            placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
-            no_capacity += [] if stays else [f"Guest {guest.vmid}: {reason}"]
-    locked = [f"Guest {guest.vmid} is locked ({guest.lock})." for guest in guests if guest.lock]
+            if not stays:
+                (no_capacity if stuck is None and _may_pass(tried, reading) else tied).append(
+                    f"Guest {guest.vmid}: {reason}"
+                )
+    changed = [*running_here(reading), *(started_by_boot(reading) if rebooting else ())]
+    locked = [
+        f"Guest {guest.vmid} is locked ({guest.lock})." for guest in changed if guest.lock not in ("", "suspended")
+    ]
     gates = [gate("room", no_capacity), gate("guests", tied, "failed") if tied else gate("guests", locked)]
     return sorted(placements, key=lambda placement: placement.vmid), gates
 
 
+def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
+    """Return what a node's plan switches off for the time of the maintenance."""
+    methods = {guest.vmid: guest.method for guest in node.guests}
+    managed = [guest for guest in running_here(reading) if guest.ha]
+    moving = [(guest.vmid, guest.ha_rules) for guest in managed if methods[guest.vmid] == "ha" and guest.ha_rules]
+    lists = {
+        "These stopped guests stay stopped; their option onboot is off meanwhile": node.kept_stopped,
+        "HA ignores these guests while they stay": [guest.vmid for guest in managed if methods[guest.vmid] == "stay"],
+        "HA ignores these guests while they move together": [vmid for vmid, rules in moving if rules.together],
+        "The HA failback of these guests is off meanwhile": [vmid for vmid, rules in moving if rules.failback],
+    }
+    found = [f"{text}: {', '.join(map(str, vmids))}." for text, vmids in lists.items() if vmids]
+    return [*found, *(["The rebalancing of HA is off meanwhile."] if reading.rebalancing else [])]
+
+
 def locate(placements: list[GuestPlacement], reading: ClusterReading) -> list[GuestPlacement]:
-    """Return placements with the nodes on which their guests are now."""
-    nodes = {guest.vmid: guest.node for guest in reading.guests}
-    return [replace(placement, location=nodes.get(placement.vmid, "")) for placement in placements]
+    """Return placements with the nodes on which their guests are now, and whether they run."""
+    guests = {guest.vmid: guest for guest in reading.guests}
+
+    def located(placement: GuestPlacement) -> GuestPlacement:
+        if (guest := guests.get(placement.vmid)) is None:
+            return replace(placement, location="", running=False)
+        moved = placement.moved or guest.unfinished_move or guest.node != reading.node
+        seconds = guest.downtime_seconds
+        return replace(placement, location=guest.node, running=guest.running, moved=moved, downtime_seconds=seconds)
+
+    return [located(placement) for placement in placements]
 
 
 def moved(placement: GuestPlacement) -> GuestPlacement:
-    """Return a placement after a successful evacuation, until the next reading says where its guest is."""
+    """Return a placement after a successful evacuation that has not said where the guests are."""
     return replace(placement, location=placement.target) if placement.method in ("live", "restart") else placement
 
 
-def empty_gate(placements: list[GuestPlacement], reading: ClusterReading) -> Gate:
-    """Return the gate that checks that only guests planned to stay run on the node."""
+def left_down(placements: list[GuestPlacement], interrupted: Collection[int] = ()) -> list[GuestPlacement]:
+    """Return the existing guests that do not run after they were moved, or stopped by the reboot."""
+    down = (guest for guest in placements if guest.location and not guest.running)
+    return [guest for guest in down if guest.moved or guest.vmid in interrupted]
+
+
+def running_gate(down: list[GuestPlacement]) -> Gate:
+    """Return the gate that checks that no guest is left down."""
+    return gate(
+        "guests", [f"Guest {guest.vmid} does not run on {guest.location}; start it, or abort." for guest in down]
+    )
+
+
+def empty_gate(placements: list[GuestPlacement], reading: ClusterReading, booting: list[DrainGuest]) -> Gate:
+    """Return the gate that checks that only guests planned to stay run on the node, also after its boot."""
     staying = {placement.vmid for placement in placements if placement.method == "stay"}
     left = [guest.vmid for guest in running_here(reading) if guest.vmid not in staying]
-    return gate("guests", [f"Guest {vmid} runs on the drained node; resume to move it." for vmid in left], "failed")
+    problems = [f"Guest {vmid} runs on the drained node; resume to move it." for vmid in left]
+    problems += [f"The reboot would start guest {guest.vmid}; resume to keep it stopped." for guest in booting]
+    return gate("guests", problems, "failed")
 
 
-def home_gate(placements: list[GuestPlacement], node: str) -> Gate:
-    """Return the gate that checks that every existing guest is back."""
-    away = [placement for placement in placements if placement.location not in ("", node)]
+def home_gate(placements: list[GuestPlacement], reading: ClusterReading) -> Gate:
+    """Return the gate that checks that every existing guest is back, unless HA has rebalanced it since."""
+    away = [placement for placement in placements if placement.location not in ("", reading.node)]
+    away = [placement for placement in away if not (reading.rebalancing and placement.method == "ha")]
     return gate("guests", [f"Guest {placement.vmid} is on {placement.location}." for placement in away])
+
+
+def join(first: Gate, second: Gate) -> Gate:
+    """Return one gate for two of the same name."""
+    problems = [item.reason for item in (first, second) if item.state != "ok"]
+    return gate(first.name, problems, "failed" if "failed" in (first.state, second.state) else "waiting")
+
+
+def downtime(nodes: list[MaintenanceNode]) -> list[str]:
+    """Return a sentence for each guest that was down beyond the plan, or still is."""
+    found = []
+    for guest in (guest for node in nodes for guest in node.guests):
+        if guest.downtime_seconds:
+            found.append(f"A failed migration left guest {guest.vmid} down for {_span(guest.downtime_seconds)}.")
+        if left_down([guest]):
+            found.append(f"Guest {guest.vmid} does not run on {guest.location}.")
+    return found
+
+
+def _span(seconds: int) -> str:
+    return f"{seconds} s" if seconds < 120 else f"{round(seconds / 60)} min"
 
 
 def _quorum(votes: Votes | None) -> Gate:
@@ -88,76 +170,70 @@ def _quorum(votes: Votes | None) -> Gate:
     return Gate(name="quorum", state="ok" if votes.total - votes.own >= votes.needed else "waiting", reason=f"{count}.")
 
 
-def _obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool, may_stay: bool) -> str:
-    """Return why a guest may not move, with the options that would help."""
-    causes, flags = list[str](), list[str]()
-    if standalone:
-        causes.append("has no other node")
-    elif guest.local_resources:
-        causes.append(f"is tied to its node by {', '.join(guest.local_resources)}")
-    else:
-        if guest.kind == "lxc" and not options.restart_containers:
-            causes.append("moves only by a restart")
-            flags.append("--restart-containers")
-        if (local := _local_disks(guest)) and not options.with_local_disks:
-            causes.append(f"has local disks ({', '.join(local)})")
-            flags.append("--with-local-disks")
-    if not causes:
-        return ""
-    if options.allow_downtime and may_stay:
-        return f"It {' and '.join(causes)}."
-    remedy = " or ".join(filter(None, (" ".join(flags), DOWNTIME_OPTION if may_stay else "")))
-    return f"It {' and '.join(causes)}; {f'use {remedy}' if remedy else 'stop it first'}."
+def _bundles(reading: ClusterReading) -> list[list[DrainGuest]]:
+    """Return the running guests in the order of their placement; those that HA keeps together are one list."""
+
+    def choices(guest: DrainGuest) -> int:
+        return sum(not shortfall(guest, peer) for peer in reading.peers)
+
+    bundles: dict[int, list[DrainGuest]] = {}
+    for guest in sorted(running_here(reading), key=lambda guest: (choices(guest), -guest.memory, guest.vmid)):
+        bundles.setdefault(min([guest.vmid, *(guest.ha_rules.together if guest.ha_rules else ())]), []).append(guest)
+    return list(bundles.values())
 
 
-def _shortfall(guest: DrainGuest, peer: DrainPeer) -> str:
-    """Return what a node lacks to host a guest."""
-    if guest.memory > _free_memory(peer):
-        return "memory"
-    if guest.kind == "qemu" and guest.cpus > peer.cpus:
-        return "CPUs"
-    if guest.host_cpu and peer.lesser_cpu:  # Proxmox VE migrates it nonetheless, and it crashes there
-        return "features of the CPU type host"
-    for storage, size in _space(guest, peer).items():
-        if storage not in peer.storages:
-            return f"the storage {storage}"
-        if size > peer.storages[storage]:
-            return f"space on {storage}"
-    return next((f"the bridge {name}" for name in guest.bridges if name in peer.missing_bridges), "")
+def _try(bundle: list[DrainGuest], peer: DrainPeer, reading: ClusterReading) -> tuple[DrainPeer, str]:
+    """Return a node's room with these guests on it, and why they do not fit; empty if they do."""
+    for guest in bundle:
+        gone = (other for other in reading.guests if guest.ha_rules and other.vmid in guest.ha_rules.together)
+        if partner := next(
+            (other for other in gone if other.running and other.node not in (reading.node, peer.name)), None
+        ):
+            return peer, f"does not have guest {partner.vmid}, which HA keeps together with it"
+        if lack := shortfall(guest, peer):
+            return peer, lack if len(bundle) == 1 else f"{lack} (for guest {guest.vmid})"
+        needed = space(guest, peer)
+        storages = {name: free - needed[name] for name, free in peer.storages.items()}
+        peer = replace(peer, memory_used=peer.memory_used + guest.memory, storages=storages)
+    return peer, ""
 
 
-def _space(guest: DrainGuest, peer: DrainPeer) -> Counter[str]:
-    """Return the bytes that a guest needs on each storage of a node."""
-    needed = Counter[str]()
-    for disk in guest.disks:
-        needed[disk.storage] += 0 if disk.shared or peer.name in guest.replicas else disk.size
-    return needed
+def _may_pass(tried: dict[str, tuple[DrainPeer, str]], reading: ClusterReading) -> bool:
+    """Return whether waiting can bring room: a node is offline, or lacks what time or its patch may bring."""
+    offline = reading.votes is not None and reading.votes.total < reading.votes.expected
+    passing = ("lacks memory", "lacks space", "lacks the storage", "lacks a QEMU")
+    return offline or not tried or any(lack.startswith(passing) for _, lack in tried.values())
 
 
-def _free_memory(peer: DrainPeer) -> float:
-    return peer.memory * MEMORY_SHARE - peer.memory_used
+def _rank(guest: DrainGuest, peer: DrainPeer) -> tuple[int, bool, float]:
+    priority = guest.ha_rules.nodes.get(peer.name, -1) if guest.ha_rules else -1
+    return priority, peer.name in guest.replicas, free_memory(peer)
 
 
-def _with_guest(peer: DrainPeer, guest: DrainGuest) -> DrainPeer:
-    needed = _space(guest, peer)
-    storages = {name: free - needed[name] for name, free in peer.storages.items()}
-    return replace(peer, memory_used=peer.memory_used + guest.memory, storages=storages)
+def _remedies(remedy: str, *, may_stay: bool) -> str:
+    if not may_stay:
+        return remedy or "stop it first"
+    if remedy.startswith("use "):
+        return f"{remedy} or {DOWNTIME_OPTION}"
+    return f"{remedy}, or use {DOWNTIME_OPTION}" if remedy else f"use {DOWNTIME_OPTION}"
 
 
-def _local_disks(guest: DrainGuest) -> list[str]:
-    return [disk.volume for disk in guest.disks if not disk.shared]
+def _method(guest: DrainGuest) -> Method:
+    return "ha" if guest.ha else "live" if guest.kind == "qemu" else "restart"
 
 
 def _placement(guest: DrainGuest, method: Method, *, target: str = "", reason: str = "") -> GuestPlacement:
-    disks = 0 if target in guest.replicas else sum(disk.size for disk in guest.disks if not disk.shared)
+    disks = 0 if target in guest.replicas else sum(disk.size for disk in local_disks(guest))
     return GuestPlacement(
         vmid=guest.vmid,
         kind=guest.kind,
         name=guest.name,
         method=method,
         target=target,
-        local_disks=_local_disks(guest),
+        local_disks=[disk.volume for disk in local_disks(guest)],
         transfer_bytes=disks + (guest.memory if guest.kind == "qemu" else 0) if target else 0,
         location=guest.node,
+        moved=guest.unfinished_move,
+        downtime_seconds=guest.downtime_seconds,
         reason=reason,
     )

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.services import change
+from nanny_ops.control.services import maintenance_plan as plan
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.store import maintenance as store
 from nanny_ops.control.store import operation as orders
@@ -64,7 +65,7 @@ class MaintenanceRun:
     def set_state(self, state: MaintenanceState, event: str, reason: str) -> None:
         """Change the state; a cluster in which nothing is changed is released."""
         self.progress.state, self.reason = state, reason
-        self.progress.waiting_since, self.progress.retry_at = None, 0
+        self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, 0, ""
         if not any(node.drained for node in self.progress.nodes):
             self.progress.scope = ""
         self.emit(event, self.node)
@@ -81,11 +82,12 @@ class MaintenanceRun:
         node.state, node.reason, node.drained = state, reason, False
         progress = self.progress
         progress.scope, progress.child_id, progress.interrupted = "", "", []
-        progress.waiting_since, progress.retry_at = None, 0
+        progress.waiting_since, progress.retry_at, progress.start = None, 0, ""
         self.emit("node_done", node, node_state=state, reason=reason)
 
     def end(self, outcome: Outcome, reason: str) -> None:
-        """End the order; nodes that have not started are skipped."""
+        """End the order; nodes that have not started are skipped, and downtime beyond the plan is named."""
+        reason = " ".join([reason, *plan.downtime(self.progress.nodes)])
         for node in self.progress.nodes:
             if node.state in ("pending", "running"):
                 node.state = "failed" if node.drained else "skipped"

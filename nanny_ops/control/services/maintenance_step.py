@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from nanny_ops.control.services import maintenance_guest as guests
 from nanny_ops.control.services import maintenance_member as members
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
@@ -23,7 +24,7 @@ from nanny_ops.control.store import rollout as rollouts
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
-from nanny_ops.protocol.drain import ClusterReading, Gate, gate
+from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 
@@ -136,13 +137,19 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
 
 def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
     never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
-    if run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
+    action = child.request.get("action")
+    if action not in (None, "check") and (body := (child.result or {}).get("reading")):
+        node.guests = plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+    if action == "start":  # if it has failed, the restoration tries again and reports it
+        run.progress.start = "tried"
+        run.go(node, "settle")
+    elif run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
         run.go(node, "settle")
     elif never_started or child.outcome == Outcome.BLOCKED:
         run.progress.waiting_since = run.progress.waiting_since or child.created_at
         run.go(node, GUARDS.get(node.step, node.step))
         _wait(run, node, child.reason)
-    elif child.request.get("action") == "check" and child.outcome in GOOD:
+    elif action == "check" and child.outcome in GOOD:
         _handle_reading(run, node, child)
     elif child.outcome in GOOD:
         run.progress.waiting_since = None
@@ -162,13 +169,14 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation
             closed = _describe(node.gates)
             run.finish_node(node, "failed" if closed else "done", closed)
         case "scan" if node.package_count == 0 and not orders.needs_reboot(run, node):
-            node.guests = []
+            node.guests, node.kept_stopped, node.notes = [], [], []
             left = package.describe_left(run.tx, child.agent_id, child.target)
             run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
         case "scan":
             run.go(node, "check")
         case "evacuate":
-            node.guests = [plan.moved(guest) for guest in node.guests]
+            if not (child.result or {}).get("reading"):
+                node.guests = [plan.moved(guest) for guest in node.guests]
             run.go(node, "confirm")
         case "patch":
             node.patched = True
@@ -190,11 +198,13 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         _wait(run, node, "The reading of the cluster is too old.")
         return
     reading = msgspec.convert(body, ClusterReading)
-    node.gates = [*plan.cluster_gates(reading), *_guest_gates(run, node, reading), members.evaluate_gate(run, node)]
+    node.gates = [*plan.cluster_gates(reading), *guests.update(run, node, reading), members.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
     if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))
         run.end(Outcome.BLOCKED, f"Nothing was changed. {node.name}: {node.reason}")
+    elif closed and _must_start(run, node):
+        run.progress.start, run.progress.child_id = "due", ""
     elif any(item.state == "failed" for item in closed):
         run.halt(node, _describe(closed))
     elif closed:
@@ -203,22 +213,10 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         _pass_gates(run, node, reading)
 
 
-def _guest_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
-    """Update the placements of a node from a reading, and return the gates about them."""
-    node.name, node.guests = reading.node, plan.locate(node.guests, reading)
-    if node.step == "confirm":
-        return [plan.empty_gate(node.guests, reading)]
-    if node.step in RETURNING:
-        return [plan.home_gate(node.guests, node.name)] if node.step == "verify" else []
-    placements, gates = plan.place(reading, run.request)
-    away = [guest for guest in node.guests if node.drained and guest.location != node.name]
-    node.guests = sorted([*away, *placements], key=lambda guest: guest.vmid)
-    node.estimate_seconds = orders.remaining_seconds(run, node)
-    try:
-        orders.draft(run, node, "evacuate")
-    except Conflict as error:
-        gates[-1] = gate("guests", [error.message], "failed")
-    return gates
+def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    """Return whether guests that the reboot has stopped would stay down for a gate."""
+    down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
+    return down and node.step == "settle" and not run.progress.start and not orders.is_outdated(run, node)
 
 
 def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
@@ -256,7 +254,7 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
 def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
     """Repeat the current step later, or halt if the maximum wait is over."""
     progress = run.progress
-    progress.waiting_since, progress.child_id = progress.waiting_since or micros(run.now), ""
+    progress.waiting_since, progress.child_id, progress.start = progress.waiting_since or micros(run.now), "", ""
     waited = run.now - from_micros(progress.waiting_since)
     left = timedelta(seconds=run.request.wait_seconds) - waited
     if run.dry or left <= timedelta(0):

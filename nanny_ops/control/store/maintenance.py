@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from typing import Literal
 
 import msgspec
 from sqlalchemy import bindparam, select
@@ -35,6 +36,8 @@ class Progress:
     overrun: bool = False
     #: Guests that ran on the current node when its reboot was ordered.
     interrupted: list[int] = field(default_factory=list)
+    #: The order that starts these while a gate keeps the other guests away; it is tried once for each wait.
+    start: Literal["", "due", "tried"] = ""
 
 
 def progress_of(operation: Operation) -> Progress:

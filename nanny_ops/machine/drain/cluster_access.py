@@ -4,6 +4,7 @@ It reads with the token of jobs and makes changes with the node's own programs, 
 or Sys.Modify, and the local policy decides. The HA maintenance mode and corosync's votes are not in the API at all.
 """
 
+import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -28,6 +29,8 @@ class ClusterAccess:
     environ: Mapping[str, str]
     run: Callable[..., ProcessResult] = run
     pace: Pace = PACE
+    #: Seconds since the epoch, for spans that outlast a job.
+    now: Callable[[], float] = time.time
 
     @cached_property
     def status(self) -> list[Row]:

@@ -1,38 +1,39 @@
 """Take a node out of service and put it back. Both may be repeated: they do what is left to do."""
 
-from collections.abc import Callable
+import re
+import threading
+from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
-from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.errors import MachineError
 from nanny_ops.machine import target_lock
-from nanny_ops.machine.drain import ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import ceph_status
-from nanny_ops.machine.drain.journal import HA_MODE, HOME, NOOUT, Journal
+from nanny_ops.machine.drain.ha_manager import HaManager
+from nanny_ops.machine.drain.journal import HOME, IGNORED, MOVING, NOOUT, ONBOOT, Journal
 from nanny_ops.machine.drain.migration import Migrator
-from nanny_ops.machine.proxmox import ha
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 
 FLAG = "cluster/ceph/flags/noout"
-#: Seconds without a migration after which the HA manager is not expected to begin one; it decides every ten.
-HA_TIMEOUT = 60.0
+_ORDER, _UP = re.compile(r"(?:^|,)(?:order=)?(\d+)"), re.compile(r"(?:^|,)up=(\d+)")
 
 
 class Evacuation:
     """One order at work; ``problems`` and ``notes`` collect sentences for its result."""
 
-    def __init__(self, directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> None:
-        """Read the journal. Raises MachineError, OSError."""
+    def __init__(self, directory: Path, spec: DrainSpec, cluster: ClusterAccess, journal: Journal) -> None:
+        """Change nothing yet."""
         self.problems: list[str] = []
         self.notes: list[str] = []
         #: Guests that the reboot has stopped; they stay in the journal until they run.
         self._unstarted: set[int] = set()
-        self._directory, self._spec, self._cluster = directory, spec, cluster
-        self._journal = Journal(directory.parent, spec.maintenance_id)
-        self._migrator = Migrator(cluster, self._journal, cluster.pace.tick() + spec.timeout_seconds, self._stopped)
+        self._move_failed = threading.Event()
+        self._directory, self._spec, self._cluster, self._journal = directory, spec, cluster, journal
+        self._migrator = Migrator(cluster, journal, cluster.pace.tick() + spec.timeout_seconds, self._stopped)
+        self._ha = HaManager(cluster, journal)
 
     @property
     def cancelled(self) -> bool:
@@ -46,33 +47,54 @@ class Evacuation:
 
     def evacuate(self) -> None:
         """Set noout and move the guests away, until the first failure. Raises MachineError, OSError."""
-        cluster, journal = self._cluster, self._journal
+        cluster, journal, spec = self._cluster, self._journal, self._spec
         rows = cluster.api.get("cluster/resources", type="vm")
-        local_vmids = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}
-        journal.add(*(f"{HOME}{vmid}" for vmid in local_vmids.intersection(self._spec.guests)))
+        here = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}.intersection(spec.guests)
+        journal.add(*(f"{HOME}{vmid}" for vmid in here.difference(spec.stopped)))
         if ceph_status(cluster) is not None and not cluster.api.get(FLAG):
             journal.add(NOOUT)
             cluster.root().put(FLAG, value=1)
-        self._move_all([move for move in self._spec.moves if move.vmid in journal.guests])
-        if not cluster.standalone and not self.problems:
-            self._enter_ha_mode()
+        moves = [move for move in spec.moves if move.vmid in journal.guests]
+        self._ha.hold_still([move.vmid for move in moves])
+        self._move_all(moves)
+        self._hand_back(but=spec.staying)
+        if self.problems:
+            return
+        if self._stopped():
+            self.problems.append("The node was not taken out of service.")
+            return
+        for vmid in sorted(here.intersection(spec.stopped)):
+            self._set_onboot(vmid, enabled=False)
+        self._ha.ignore(here.intersection(spec.staying))
+        if not cluster.standalone:
+            self._ha.enter_mode()
+
+    def start(self) -> None:
+        """Start the guests that the reboot has stopped, by their ``startup`` option. Raises OSError."""
+        self._unstarted = set(self._journal.guests).intersection(self._spec.guests)
+        for vmid, delay in self._in_startup_order(self._unstarted):
+            self._attempt(f"Guest {vmid}", partial(self._start, vmid, delay))
 
     def restore(self) -> None:
         """Undo the evacuation; one guest's failure does not keep the others away. Raises MachineError, OSError."""
         cluster, journal = self._cluster, self._journal
-        # These first: a container that moves may be the only other member of their service.
-        self._unstarted = set(journal.guests).intersection(self._spec.guests)
-        for vmid in sorted(self._unstarted):
-            self._attempt(f"Guest {vmid}", partial(self._start, vmid))
-        if HA_MODE in journal.entries:
-            self._attempt("HA", self._leave_ha_mode)
-        self._move_all([GuestMove(vmid=vmid, target=cluster.node) for vmid in journal.guests])
+        self.start()  # first: a container that moves may be the only other member of their service
+        self._attempt("HA", self._ha.leave_mode)
+        self._move_all(
+            [GuestMove(vmid=vmid, target=cluster.node) for vmid, _ in self._in_startup_order(journal.guests)]
+        )
+        self._hand_back(but=self._unstarted)
+        if not self.problems:  # a failback would try the move that has failed again and again
+            self._attempt("HA", self._ha.let_go)
+        for vmid in journal.vmids(ONBOOT):
+            self._attempt(f"Guest {vmid}", partial(self._set_onboot, vmid, enabled=True))
         if NOOUT in journal.entries:
             cluster.root().put(FLAG, value=0)
             journal.remove(NOOUT)
 
     def _stopped(self) -> bool:
-        return self.cancelled or self.timed_out or (self._spec.action == "evacuate" and bool(self.problems))
+        failed = self._move_failed.is_set() or bool(self.problems)
+        return self.cancelled or self.timed_out or (self._spec.action == "evacuate" and failed)
 
     def _attempt(self, subject: str, work: Callable[[], None]) -> None:
         try:
@@ -80,66 +102,66 @@ class Evacuation:
         except MachineError as error:
             self.problems.append(f"{subject}: {error.message}")
 
-    def _start(self, vmid: int) -> None:
+    def _in_startup_order(self, vmids: Collection[int]) -> list[tuple[int, int]]:
+        """Return guests as a boot starts them, each with the seconds that the next one waits for it."""
+        ranked = []
+        for vmid in vmids:
+            startup = ""
+            with suppress(MachineError):  # the start or move of this guest reports it
+                if guest := self._migrator.find(vmid):
+                    startup = str(self._cluster.api.get(f"{guest.path}/config").get("startup", ""))
+            order, up = _ORDER.search(startup), _UP.search(startup)
+            ranked.append((int(order[1]) if order else float("inf"), vmid, int(up[1]) if up else 0))
+        return [(vmid, delay) for _, vmid, delay in sorted(ranked)]
+
+    def _start(self, vmid: int, delay: int) -> None:
+        ran = self._migrator.runs(vmid)
         self._migrator.start(vmid)
         self._unstarted.remove(vmid)
+        if delay and self._unstarted and not ran:
+            self._cluster.pace.sleep(max(0, min(delay, self._migrator.seconds_left)))
+
+    def _set_onboot(self, vmid: int, *, enabled: bool) -> None:
+        """Keep the boot from starting a stopped guest, or undo that."""
+        guest, entry = self._migrator.find(vmid), f"{ONBOOT}{vmid}"
+        config = self._cluster.api.get(f"{guest.path}/config") if guest else {}
+        if guest and bool(config.get("onboot")) != enabled:
+            self._journal.add(entry)
+            hibernated = {"skiplock": 1} if config.get("lock") == "suspended" else {}
+            self._cluster.root().put(f"{guest.path}/config", onboot=int(enabled), **hibernated)
+        if enabled:
+            self._journal.remove(entry)
 
     def _move_all(self, moves: list[GuestMove]) -> None:
+        if not self._stopped():
+            self._attempt("HA", partial(self._ignore_bundles, moves))
         with ThreadPoolExecutor(self._spec.parallel) as pool:
             list(pool.map(lambda move: self._attempt(f"Guest {move.vmid}", lambda: self._move(move)), moves))
+
+    def _ignore_bundles(self, moves: list[GuestMove]) -> None:
+        """Move guests that are kept together without the manager.
+
+        It would restart all at once, take stopped ones along, and loop if one cannot follow.
+        """
+        self._ha.ignore([move.vmid for move in moves if len(self._ha.config.together(move.vmid)) > 1])
 
     def _move(self, move: GuestMove) -> None:
         directory, returning = self._directory, self._spec.action == "restore"
         with nullcontext() if returning else target_lock.for_job(directory.parent, directory.name, move.vmid):
-            if note := self._migrator.move(move.vmid, move.target):
-                self.notes.append(note)
+            note = self._migrator.move(move.vmid, move.target, self._move_failed.set)
+        if note and move.vmid not in self._unstarted:
+            self.notes.append(note)
         if returning and move.vmid not in self._unstarted:
             self._journal.remove(f"{HOME}{move.vmid}")
 
-    def _enter_ha_mode(self) -> None:
-        """Enter it even without managed guests here, so that the manager sends none during the maintenance."""
-        node, status = self._cluster.node, self._ha()
-        if not status.resources:
-            return
-        if unplanned := sorted(set(status.active_on(node)) - set(self._spec.guests)):
-            raise ProxmoxError(f"The HA manager would move guests that are not in the plan: {unplanned}.")
-        if status.modes.get(node) != ha_status.MAINTENANCE and not self._stopped():
-            self._journal.add(HA_MODE)
-            self._set_ha_mode(enabled=True)
-        if not self._await_ha(lambda status: not status.active_on(node)):
-            left = ", ".join(map(str, self._ha().active_on(node))) or "its guests"
-            raise ProxmoxError(f"The HA manager has not moved {left}; see 'ha-manager status' and the HA rules.")
+    def _hand_back(self, *, but: Collection[int]) -> None:
+        """Give the manager those ignored guests again that it will leave where they are."""
 
-    def _leave_ha_mode(self) -> None:
-        """Leave it and let the manager bring its guests back; those that it does not are migrated afterwards."""
-        self._set_ha_mode(enabled=False)
-        node, guests = self._cluster.node, set(self._journal.guests)
-        self._await_ha(
-            lambda status: all(status.resources[vmid]["node"] == node for vmid in guests & {*status.resources})
-        )
-        self._journal.remove(HA_MODE)
+        def hand_back(vmid: int) -> None:
+            nodes = {guest.node for other in self._ha.bundle(vmid) if (guest := self._migrator.find(other))}
+            if len(nodes) <= 1 and not (self._cluster.node in nodes and self._ha.in_mode):
+                self._ha.hand_back(vmid, running=self._migrator.runs(vmid))
 
-    def _set_ha_mode(self, *, enabled: bool) -> None:
-        cluster, verb = self._cluster, "enable" if enabled else "disable"
-        cluster.output("ha-manager", "crm-command", "node-maintenance", verb, cluster.node)
-        wanted = (ha_status.MAINTENANCE,) if enabled else ("active", "idle")
-        if not cluster.wait(lambda: self._ha().modes.get(cluster.node) in wanted, ha.ROUNDS):
-            raise ProxmoxError(f"The HA manager did not {verb} the maintenance mode; see 'ha-manager status'.")
-
-    def _await_ha(self, reached: Callable[[ha_status.HaStatus], bool]) -> bool:
-        """Wait until the manager is idle in a wanted state; give up when it makes no more moves."""
-        tick = self._cluster.pace.tick
-        last_move, done = tick(), False
-
-        def over() -> bool:
-            nonlocal last_move, done
-            status = self._ha()
-            moving = any(row["state"] != ha.FAILED for row in status.busy)
-            last_move, done = tick() if moving else last_move, reached(status) and not moving
-            return done or self.cancelled or tick() - last_move > HA_TIMEOUT
-
-        self._cluster.wait(over, self._migrator.seconds_left)
-        return done
-
-    def _ha(self) -> ha_status.HaStatus:
-        return ha_status.read(self._cluster.api)
+        for vmid in self._journal.vmids(IGNORED):
+            if vmid not in but and vmid not in self._journal.vmids(MOVING):
+                self._attempt(f"Guest {vmid}", partial(hand_back, vmid))

@@ -47,4 +47,7 @@ def read(api: Api) -> HaStatus:
 
 def _mode(row: Row) -> str:
     match = _MODE.search(row["status"])
-    return match[1] if match else "unknown"
+    mode = match[1] if match else "unknown"
+    # Without "mode" it is only the state of a manager that kept a guest during the mode. It works, and says so until
+    # it is restarted.
+    return "active" if mode == "maintenance" else mode

@@ -16,6 +16,12 @@ NAME = "drain.json"
 NOOUT, HA_MODE = "noout", "ha-mode"
 #: Prefixes of a guest's ID: it belongs on this node; it ran when its unfinished migration began.
 HOME, MOVING = "home:", "moving:"
+#: Prefixes of a guest's ID: its option ``onboot`` is switched off; its HA resource is set to ``ignored``.
+ONBOOT, IGNORED = "onboot:", "ignored:"
+#: Prefixes of what is switched off in HA: the failback of a group or resource; an option of the scheduler.
+FAILBACK, REBALANCE = "failback:", "rebalance:"
+#: Prefixes of a guest's ID and times: when its unfinished migration began; from when to when a failed one left it down.
+_SINCE, _DOWN = "since:", "down:"
 
 
 class Journal:
@@ -35,7 +41,31 @@ class Journal:
     @property
     def guests(self) -> list[int]:
         """Return the guests that belong on this node."""
-        return sorted(int(entry.removeprefix(HOME)) for entry in self.entries if entry.startswith(HOME))
+        return self.vmids(HOME)
+
+    def values(self, prefix: str) -> list[str]:
+        """Return what follows a prefix in the entries that have it."""
+        return sorted(entry.removeprefix(prefix) for entry in self.entries if entry.startswith(prefix))
+
+    def vmids(self, prefix: str) -> list[int]:
+        """Return the guests that have an entry with a prefix."""
+        return sorted(map(int, self.values(prefix)))
+
+    def begin_move(self, vmid: int, now: float) -> None:
+        """Note that a running guest is about to move, at a time in seconds since the epoch. Raises OSError."""
+        self.add(f"{MOVING}{vmid}", f"{_SINCE}{vmid}:{now:.0f}")
+
+    def end_move(self, vmid: int, up_since: float = 0) -> None:
+        """Close the entry of a move; if it has failed, ``up_since`` is when its guest last started. Raises OSError."""
+        began = self.values(f"{_SINCE}{vmid}:")
+        self.add(*(f"{_DOWN}{vmid}:{since}-{up_since:.0f}" for since in began if up_since > int(since)))
+        self.remove(f"{MOVING}{vmid}", *(f"{_SINCE}{vmid}:{since}" for since in began))
+
+    def downtime(self, vmid: int, up_since: float) -> int:
+        """Return the seconds for which failed moves have left a guest down; one that is down is up since now."""
+        spans = [span.split("-") for span in self.values(f"{_DOWN}{vmid}:")]
+        unfinished = sum(max(0, int(up_since) - int(since)) for since in self.values(f"{_SINCE}{vmid}:"))
+        return unfinished + sum(int(end) - int(start) for start, end in spans)
 
     def add(self, *entries: str) -> None:
         """Add entries durably. Raises OSError."""

@@ -1,21 +1,32 @@
-"""Migrate one guest. Success is judged by where the guest is afterwards, since pvesh exits with 0 for a failed task."""
+"""Migrate one guest, and undo a migration that fails.
+
+Success is judged by where the guest is afterwards and whether it runs: pvesh exits with 0 for a failed task, and the
+task of an HA guest only queues a request.
+"""
 
 import threading
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import partial
+from typing import TypeVar
 
-from nanny_ops.errors import ProxmoxError, ProxmoxGone
-from nanny_ops.machine.drain import ha_status
+from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.machine.drain import guest_task, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.journal import MOVING, Journal
-from nanny_ops.machine.proxmox import ha, task
+from nanny_ops.machine.proxmox import ha
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.row import Row, Rows
 from nanny_ops.protocol.drain import MAX_TIMEOUT
 
 #: Seconds for a guest to start, and for a lock, such as a backup's, to be released.
 START, LOCK_WAIT = 240.0, 900.0
+#: Seconds that a guest which may be down is waited for, even after the deadline or a cancellation.
+GRACE = 900.0
+#: The cause of a restart migration that gave up on the shutdown; the shutdown itself goes on.
+_SLOW = "container did not stop"
+T = TypeVar("T")
 
 
 @dataclass
@@ -38,75 +49,156 @@ class Migrator:
     def find(self, vmid: int) -> Guest | None:
         """Return where a guest is now; None if not even root can see it."""
         for api in (self.cluster.api, self.cluster.root()):
-            for row in Rows.of(api.get("cluster/resources", type="vm")).rows:
+            for row in Rows.of(_twice(partial(api.get, "cluster/resources", type="vm"))).rows:
                 if row.get("vmid") == vmid:
                     return Guest(row["node"], row["type"], vmid)
         return None
 
-    def move(self, vmid: int, target: str) -> str:
-        """Move a guest off or onto this node and keep it running or stopped; return a note if it is not as planned."""
-        if not self.cluster.wait(lambda: self._is_unlocked(vmid), min(LOCK_WAIT, self.seconds_left)):
+    def runs(self, vmid: int) -> bool:
+        """Return whether a guest runs, wherever it is."""
+        return self._status(vmid).get("status") == "running"
+
+    def move(self, vmid: int, target: str, failed: Callable[[], None] = lambda: None) -> str:
+        """Move a guest off or onto this node and keep it running or stopped; return a note if it is not as planned.
+
+        ``failed`` is called before a failure is undone, so that no other guest goes down meanwhile.
+        """
+        if not self.cluster.wait(
+            lambda: self.stopped() or not self._status(vmid).get("lock"), min(LOCK_WAIT, self.seconds_left)
+        ):
             raise ProxmoxError("It is still locked.")
-        if (guest := self.find(vmid)) is None:
-            return f"Guest {vmid} no longer exists."
-        local_node, entry = self.cluster.node, f"{MOVING}{vmid}"
-        status = self._status(guest)
-        running = status["status"] == "running"
-        note = "" if running or entry in self.journal.entries else f"Guest {vmid} was stopped meanwhile."
-        due = guest.node != local_node if target == local_node else guest.node == local_node and not note
-        with self._one_container if guest.kind == "lxc" else nullcontext():
-            try:
-                if due and self.stopped():
-                    raise ProxmoxError("Its migration was not started.")
-                if due:
-                    self.journal.add(*([entry] if running else []))
-                    self._migrate(guest, target, running=running, managed=ha.manages(status))
-            finally:
-                if entry in self.journal.entries:  # a failed restart migration leaves its container stopped
-                    self.start(vmid)
-                    self.journal.remove(entry)
-        return note
+        first = self.find(vmid)
+        with self._one_container if first and first.kind == "lxc" else nullcontext():
+            self.cluster.wait(lambda: not self._ha_busy(vmid) or self.stopped(), self.seconds_left)
+            if (guest := self.find(vmid)) is None:
+                self.journal.end_move(vmid)
+                return f"Guest {vmid} no longer exists."
+            local_node, left_down = self.cluster.node, vmid in self.journal.vmids(MOVING)
+            note = "" if left_down or self.runs(vmid) else f"Guest {vmid} was stopped meanwhile."
+            due = guest.node != local_node if target == local_node else guest.node == local_node and not note
+            if due and not self.stopped():
+                return self._move(guest, target, failed, to_run=not note) or note
+            if left_down:
+                self.start(vmid)
+            if due:
+                raise ProxmoxError("Its migration was not started.")
+            return note
 
     def start(self, vmid: int) -> None:
-        """Start a guest unless it runs."""
-        guest = self.find(vmid)
-        if guest is None or (status := self._status(guest))["status"] == "running":
-            return
-        problem = self._run_task(f"{guest.path}/status/start", START)
-        seconds = ha.ROUNDS if ha.manages(status) else 0
-        if not self.cluster.wait(lambda: self._status(guest)["status"] == "running", seconds):
-            raise ProxmoxError(f"It is stopped on {guest.node} and does not start. {problem}")
+        """Start a guest unless it runs, and note how long a move has left it down."""
+        _twice(partial(self._start, vmid))
 
-    def _migrate(self, guest: Guest, target: str, *, running: bool, managed: bool) -> None:
+    def _start(self, vmid: int) -> None:
+        if not self.runs(vmid) and (guest := self.find(vmid)):
+            managed = self._clear_ha_error(guest)
+            request, problem = guest_task.run(self.cluster, f"{guest.path}/status/start", START)
+            if managed and request and not problem:
+                self.cluster.wait(lambda: self.runs(vmid) or ha.state(self._status(vmid)) == ha.FAILED, GRACE)
+                problem = guest_task.cause_since(self.cluster, request, [guest.node])
+            if not self.runs(vmid):
+                raise ProxmoxError(f"It is stopped on {self._node(vmid)} and does not start{_because(problem)}")
+        self.journal.end_move(vmid, up_since=self.cluster.now() - self._status(vmid).get("uptime", 0))
+
+    def _move(self, guest: Guest, target: str, failed: Callable[[], None], *, to_run: bool) -> str:
+        vmid, slow = guest.vmid, False
+        if running := self.runs(vmid):
+            self.start(vmid)  # closes the entry of an earlier attempt
+            self.journal.begin_move(vmid, self.cluster.now())
+        try:
+            problem = self._migrate(guest, target, to_run=to_run)
+            if slow := _SLOW in problem and not ha.manages(self._status(vmid)):
+                problem = self._migrate_when_stopped(guest, target)
+            if not problem and to_run and not running:
+                self.start(vmid)
+        except MachineError as error:
+            problem = error.message
+        if not problem:
+            self.journal.end_move(vmid)
+            return f"Guest {vmid} was slow to shut down." if slow else ""
+        failed()
+        if slow and _SLOW in problem:  # its entry stays, so that a later order starts it
+            outcome = f"It was asked to shut down and may still do so; watch it on {guest.node}."
+        else:
+            outcome = self._undo(guest) if to_run else ""
+        raise ProxmoxError(f"It did not move from {guest.node} to {target}{_because(problem)} {outcome}".strip())
+
+    def _migrate(self, guest: Guest, target: str, *, to_run: bool) -> str:
+        """Migrate a guest; return why it is not on the target as running or stopped as it was, else nothing."""
+        vmid, running = guest.vmid, self.runs(guest.vmid)
+        managed = self._clear_ha_error(guest) if to_run and not running else ha.manages(self._status(vmid))
         options = {"online": 1, "with-local-disks": 1} if guest.kind == "qemu" else {"restart": 1}
         # Killing pvesh would abort the migration, so the deadline only prevents further ones from starting.
-        problem = self._run_task(f"{guest.path}/migrate", MAX_TIMEOUT, target=target, **(options if running else {}))
-        if managed and not problem:
-            self.cluster.wait(lambda: self._ha_busy(guest.vmid) or self.find(guest.vmid) != guest, ha.ROUNDS)
-            self.cluster.wait(lambda: not self._ha_busy(guest.vmid), self.seconds_left)
-        if self.find(guest.vmid) != Guest(target, guest.kind, guest.vmid):
-            raise ProxmoxError(f"It did not move from {guest.node} to {target}. {problem}".strip())
+        request, problem = guest_task.run(
+            self.cluster, f"{guest.path}/migrate", MAX_TIMEOUT, target=target, **(options if running else {})
+        )
+        if queued := managed and not problem:
+            self.cluster.wait(lambda: self._ha_busy(vmid) or self.find(vmid) != guest, ha.ROUNDS)
+            self.cluster.wait(lambda: not self._ha_busy(vmid), max(GRACE, self.seconds_left))
+        if self._node(vmid) == target and (not running or self.runs(vmid)):
+            return ""
+        if queued and request:
+            problem = guest_task.cause_since(self.cluster, request, [guest.node, target])
+        return problem or ("the HA manager has not done it; see the HA rules" if queued else "it has stopped")
 
-    def _run_task(self, path: str, seconds: float, **parameters: object) -> str:
-        """Run a task as root and return its error, empty if it has none."""
+    def _migrate_when_stopped(self, guest: Guest, target: str) -> str:
+        if not self.cluster.wait(lambda: not self.runs(guest.vmid), GRACE):
+            return _SLOW
+        if not (problem := self._migrate(guest, target, to_run=True)):
+            problem = guest_task.run(self.cluster, f"{Guest(target, guest.kind, guest.vmid).path}/status/start", START)[
+                1
+            ]
+        return problem
+
+    def _undo(self, origin: Guest) -> str:
+        """Make a guest run again, on the node on which it ran unless it runs elsewhere; return where it is."""
+        vmid = origin.vmid
         try:
-            upid = task.Upid.parse(self.cluster.root(seconds).post(path, **parameters))
-            task.follow(self.cluster.api, upid, START, pace=self.cluster.pace)
-        except ProxmoxError as error:
-            causes = [line.partition("ERROR: ")[2] for line in error.details.get("log", []) if "ERROR: " in line]
-            return causes[0][:300] if causes else error.message
-        return ""
+            with suppress(MachineError):  # then it may at least start where it is
+                _twice(partial(self._return, origin))
+            self.start(vmid)
+            return f"It runs on {self._node(vmid)}."
+        except MachineError as error:
+            return error.message
+
+    def _return(self, origin: Guest) -> None:
+        guest = self.find(origin.vmid)
+        if guest is None or guest == origin or self.runs(guest.vmid):
+            return
+        if problem := self._migrate(guest, origin.node, to_run=True):
+            raise ProxmoxError(problem)
+
+    def _clear_ha_error(self, guest: Guest) -> bool:
+        """Clear the state ``error``, in which the manager ignores requests; return whether it manages the guest."""
+        status = self._status(guest.vmid)
+        if ha.state(status) == ha.FAILED:
+            root = self.cluster.root()
+            ha.restore_state(root, guest, "disabled", pace=self.cluster.pace, local_api=root)
+        return ha.manages(status)
 
     def _ha_busy(self, vmid: int) -> bool:
-        row = ha_status.read(self.cluster.api).resources.get(vmid)
+        row = _twice(partial(ha_status.read, self.cluster.api)).resources.get(vmid)
         return row is not None and row["state"] not in {*ha_status.IDLE, ha.FAILED}
 
-    def _is_unlocked(self, vmid: int) -> bool:
-        guest = self.find(vmid)
-        try:
-            return guest is None or self.stopped() or not self._status(guest).get("lock")
-        except ProxmoxGone:  # it has moved between the two requests
-            return False
+    def _node(self, vmid: int) -> str:
+        return guest.node if (guest := self.find(vmid)) else "no node"
 
-    def _status(self, guest: Guest) -> Row:
-        return dict(self.cluster.api.get(f"{guest.path}/status/current"))
+    def _status(self, vmid: int) -> Row:
+        """Return a guest's status; it is empty if the guest no longer exists."""
+
+        def read() -> Row:
+            guest = self.find(vmid)
+            return dict(self.cluster.api.get(f"{guest.path}/status/current")) if guest else {}
+
+        return _twice(read)  # also if it moves between the two requests
+
+
+def _twice(work: Callable[[], T]) -> T:
+    """Repeat what has failed once, so that one lost request leaves no guest down."""
+    try:
+        return work()
+    except MachineError:
+        return work()
+
+
+def _because(problem: str) -> str:
+    return f": {problem.rstrip('.')}." if problem else "."

@@ -1,94 +1,146 @@
 """Read what a maintenance decides by: votes, gates, room on the other nodes, and this node's guests."""
 
-import re
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 
-from nanny_ops.errors import ProxmoxError
-from nanny_ops.machine.drain import ha_status
+from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
+from nanny_ops.machine.drain import ha_config, ha_manager, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates, read_votes
+from nanny_ops.machine.drain.guest_config import with_config
+from nanny_ops.machine.drain.journal import IGNORED, MOVING, Journal
 from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected
-from nanny_ops.protocol.drain import ClusterReading, DrainDisk, DrainGuest, DrainPeer
+from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, HaRules, machine_version
 
-_DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
-_DEVICE = re.compile(r"(?:hostpci|usb|serial|parallel|dev|virtiofs)\d+|ivshmem")
-_VIRTUAL_DEVICE = re.compile(r"socket|(?:host=)?spice(?:,.*)?")
-_HOST_CPU = re.compile(r"(?:^|,)(?:cputype=)?(?:host|max)(?:,|$)")
-_SIZE = re.compile(r"([0-9.]+)([KMGT]?)")
-_UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
+__all__ = ["locate", "read", "with_config"]
 
 
-def read(cluster: ClusterAccess, also: Collection[int]) -> ClusterReading:
+def read(cluster: ClusterAccess, also: Collection[int], journal: Journal | None = None) -> ClusterReading:
     """Read the cluster; ``also`` are guests to report wherever they are. Raises MachineError."""
-    # As root: a guest that the token cannot see would go down with the node.
-    resources = Rows.of(cluster.root().get("cluster/resources"))
-    if not resources.complete:
-        raise ProxmoxError(describe_unexpected("the list of guests"))
-    rows = resources.rows
-    bridges = _bridges(cluster, cluster.node)
+    rows, bridges = _resources(cluster), _bridges(cluster, cluster.node)
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]
-    guests = sorted(_guests(cluster, rows, also), key=lambda guest: guest.vmid)
+    here = {row["vmid"] for row in rows if row["type"] in ("lxc", "qemu") and row["node"] == cluster.node}
+    guests = _with_details(cluster, rows, _guests(cluster, rows, here.union(also), journal))
+    guests = [guest for guest in guests if guest.running or guest.onboot or guest.vmid in also]
     peers = [_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])]
+    peers = [_with_software(cluster, peer, guests) for peer in peers]
     return ClusterReading(
         node=cluster.node,
         votes=read_votes(cluster),
         gates=read_gates(cluster),
         peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
         guests=guests,
+        rebalancing=any(guest.ha for guest in guests) and bool(ha_manager.rebalancing(cluster.api)),
     )
 
 
-def with_config(guest: DrainGuest, config: Row, shared: Collection[str]) -> DrainGuest:
-    """Add disks, bridges and local resources; Proxmox VE 8 has no call that reports them for a container."""
-    disks, bridges, local = [], [], []
-    for key, value in sorted(config.items()):
-        options = {name: text for name, _, text in (part.rpartition("=") for part in str(value).split(","))}
-        volume = options.get("") or options.get("file") or options.get("volume") or "none"
-        storage = volume.partition(":")[0]
-        if _DEVICE.fullmatch(key) and not _VIRTUAL_DEVICE.fullmatch(str(value)):
-            local.append(key)
-        elif key == "lxc" and any(name == "lxc.mount.entry" for name, _ in value):
-            local.append("lxc.mount.entry")
-        elif key.startswith("net") and "bridge" in options:
-            bridges.append(options["bridge"])
-        elif not _DISK.fullmatch(key) or volume == "none" or options.get("shared") == "1":
-            continue
-        elif volume.startswith("/") or volume == "cdrom" or (":iso/" in volume and storage not in shared):
-            local.append(key)
-        else:
-            size = _SIZE.fullmatch(options.get("size", ""))
-            count = int(float(size[1]) * _UNITS[size[2]]) if size else 0
-            disks.append(DrainDisk(volume=volume[:255], storage=storage, size=count, shared=storage in shared))
-    lock, host_cpu = str(config.get("lock", "")), bool(_HOST_CPU.search(str(config.get("cpu", ""))))
-    return replace(guest, disks=disks, bridges=bridges, local_resources=local, lock=lock, host_cpu=host_cpu)
+def locate(cluster: ClusterAccess, vmids: Collection[int], journal: Journal) -> ClusterReading:
+    """Return a reading that only says where these guests are and whether they run. Raises MachineError."""
+    guests = _guests(cluster, _resources(cluster), vmids, journal)
+    return ClusterReading(node=cluster.node, votes=None, gates=[], peers=[], guests=guests)
 
 
-def _guests(cluster: ClusterAccess, rows: list[Row], also: Collection[int]) -> list[DrainGuest]:
-    api, node = cluster.api, cluster.node
-    # The status in /cluster/resources is up to ten seconds old; a node's own lists are current.
-    current = {int(row["vmid"]): row["status"] for kind in ("lxc", "qemu") for row in api.get(f"nodes/{node}/{kind}")}
-    shared = {row["storage"] for row in rows if row["type"] == "storage" and row.get("shared")}
-    managed, jobs, guests = ha_status.read(api).resources, api.get("cluster/replication"), []
-    for row in (row for row in rows if row["type"] in ("lxc", "qemu")):
-        vmid = row["vmid"]
-        guest = DrainGuest(
-            vmid=vmid,
-            kind=row["type"],
-            name=row.get("name", "")[:255],
-            node=row["node"],
-            running=current.get(vmid, row.get("status")) != "stopped",
-            ha=vmid in managed,
-            cpus=int(row.get("maxcpu", 0)),
-            memory=row.get("maxmem", 0),
+def _resources(cluster: ClusterAccess) -> list[Row]:
+    # As root: a guest that the token cannot see would go down with the node.
+    resources = Rows.of(cluster.root().get("cluster/resources"))
+    if not resources.complete:
+        raise ProxmoxError(describe_unexpected("the list of guests"))
+    return resources.rows
+
+
+def _guests(
+    cluster: ClusterAccess, rows: list[Row], vmids: Collection[int], journal: Journal | None
+) -> list[DrainGuest]:
+    wanted = [row for row in rows if row["type"] in ("lxc", "qemu") and row["vmid"] in vmids]
+    current = _current(cluster, {(row["node"], row["type"]) for row in wanted})
+    managed = {*ha_status.read(cluster.api).resources, *(journal.vmids(IGNORED) if journal else ())}
+    guests = []
+    for row in sorted(wanted, key=lambda row: row["vmid"]):
+        vmid, here = row["vmid"], row["node"] == cluster.node
+        status = current.get(vmid, row if here else {"status": "stopped"})
+        guests.append(
+            DrainGuest(
+                vmid=vmid,
+                kind=row["type"],
+                name=row.get("name", "")[:255],
+                node=row["node"],
+                running=status.get("status") != "stopped",
+                ha=vmid in managed,
+                cpus=int(row.get("maxcpu", 0)),
+                memory=row.get("maxmem", 0),
+                unfinished_move=journal is not None and vmid in journal.vmids(MOVING),
+                downtime_seconds=journal.downtime(vmid, cluster.now() - status.get("uptime", 0)) if journal else 0,
+            )
         )
-        if guest.node == node and guest.running:
-            replicas = [job["target"] for job in jobs if int(job["guest"]) == vmid and not job.get("disable")]
-            config = api.get(f"nodes/{node}/{guest.kind}/{vmid}/config", current=1)
-            guests.append(with_config(replace(guest, replicas=replicas), config, shared))
-        elif vmid in also:
-            guests.append(guest)
     return guests
+
+
+def _current(cluster: ClusterAccess, lists: set[tuple[str, str]]) -> dict[int, Row]:
+    """Ask the nodes, since the status in /cluster/resources is up to ten seconds old, and outlasts a dead node."""
+    found: dict[int, Row] = {}
+    for node, kind in sorted(lists):
+        with suppress(*(() if node == cluster.node else (ProxmoxUnreachable,))):
+            found |= {int(row["vmid"]): row for row in cluster.api.get(f"nodes/{node}/{kind}")}
+    return found
+
+
+def _with_details(cluster: ClusterAccess, rows: list[Row], guests: list[DrainGuest]) -> list[DrainGuest]:
+    """Add what moving them needs to the running guests of this node, and ``onboot`` to the stopped ones."""
+    api, jobs, detailed = cluster.api, cluster.api.get("cluster/replication"), []
+    storages = {row["storage"]: row for row in rows if row["type"] == "storage"}
+    rules = ha_config.read(api) if any(guest.ha for guest in guests) else None
+    for guest in guests:
+        if guest.node == cluster.node and guest.running:
+            # A migration runs a disabled job, too, and is refused if the job is to be removed.
+            replicas = [job["target"] for job in jobs if int(job["guest"]) == guest.vmid and not job.get("remove_job")]
+            own = _ha_rules(rules, guest, rows, guests) if rules and guest.ha else None
+            guest = _with_storage(cluster, replace(guest, replicas=replicas, ha_rules=own), storages)
+        elif guest.node == cluster.node and not guest.ha:
+            config = api.get(f"nodes/{guest.node}/{guest.kind}/{guest.vmid}/config")
+            onboot = bool(config.get("onboot")) and not config.get("template")
+            guest = replace(guest, onboot=onboot, lock=str(config.get("lock", "")))
+        detailed.append(guest)
+    return detailed
+
+
+def _with_storage(cluster: ClusterAccess, guest: DrainGuest, storages: dict[str, Row]) -> DrainGuest:
+    api, path = cluster.api, f"nodes/{guest.node}/{guest.kind}/{guest.vmid}"
+    config = api.get(f"{path}/config", current=1)
+    names = [row["name"] for row in api.get(f"{path}/snapshot") if row["name"] != "current"]
+    snapshots = {name: api.get(f"{path}/config", snapshot=name) for name in names}
+    machine = api.get(f"{path}/status/current").get("running-machine") if guest.kind == "qemu" else ""
+    shared = {name for name, row in storages.items() if row.get("shared")}
+    guest = with_config(replace(guest, machine=machine or ""), config, shared, snapshots)
+    typed = [replace(disk, storage_type=storages.get(disk.storage, {}).get("plugintype", "")) for disk in guest.disks]
+    return replace(guest, disks=typed)
+
+
+def _ha_rules(config: ha_config.HaConfig, guest: DrainGuest, rows: list[Row], guests: list[DrainGuest]) -> HaRules:
+    nodes = {row["vmid"]: row["node"] for row in rows if row["type"] in ("lxc", "qemu")}
+    affinity, bundle = config.affinity(guest.vmid), config.together(guest.vmid) - {guest.vmid}
+    apart = (vmid for vmid in config.apart(guest.vmid) if config.resources.get(vmid, {}).get("state") != "ignored")
+    return HaRules(
+        name=affinity.name if affinity else "",
+        nodes=affinity.nodes if affinity else {},
+        strict=bool(affinity and affinity.strict),
+        failback=guest.vmid in config.resources and bool(config.failback_path(guest.vmid)),
+        together=[other.vmid for other in guests if other.vmid in bundle and other.ha],
+        apart=sorted({nodes[vmid] for vmid in apart if vmid in nodes}),
+    )
+
+
+def _with_software(cluster: ClusterAccess, peer: DrainPeer, guests: list[DrainGuest]) -> DrainPeer:
+    """Add the hook scripts and the QEMU of a node, if a guest needs them."""
+    needed = {guest.hookscript.volume for guest in guests if guest.hookscript and not guest.hookscript.shared}
+    for storage in sorted({volume.partition(":")[0] for volume in needed}.intersection(peer.storages)):
+        # As root: snippets are listed only with a privilege that also allows deleting them.
+        found = cluster.root().get(f"nodes/{peer.name}/storage/{storage}/content", content="snippets")
+        peer = replace(peer, hookscripts=[*peer.hookscripts, *sorted(needed & {row["volid"] for row in found})])
+    if any(guest.machine for guest in guests):
+        machines = cluster.api.get(f"nodes/{peer.name}/capabilities/qemu/machines")
+        peer = replace(peer, machine=max((row["id"] for row in machines), key=machine_version, default=""))
+    return peer
 
 
 def _peer(cluster: ClusterAccess, node: Row, rows: list[Row], bridges: set[str]) -> DrainPeer:

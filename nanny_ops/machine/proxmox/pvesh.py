@@ -20,7 +20,8 @@ from nanny_ops.protocol.package_list import plain
 TIMEOUT, SHUTDOWN = 240.0, 20.0
 #: Maximum size of a response in bytes.
 CAP = 16 * 1024 * 1024
-_UPID = re.compile(r"UPID:[^\s\"]+")
+#: The output for a guest of another node is one JSON string, in which a backslash follows the UPID.
+_UPID = re.compile(r"UPID:[^\s\"\\]+")
 
 
 def _environment() -> dict[str, str]:

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.store import agent as agents
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from tests.unit.control.services.maintenance_site import CHANGES, HOMES, Nodes, nodes
 
@@ -56,10 +57,21 @@ def test_two_members_that_would_go_down_together_block_the_plan(
     nodes: Nodes, guest: dict[str, Any], cause: str
 ) -> None:
     make_service(nodes, guest, guest)
+    if guest.get("ha"):  # only an outdated agent leaves them to the HA manager
+        nodes.database.write_now(lambda tx: agents.change(tx, "pve1", features=["drain", "reboot"]))
     nodes.patch("pve1", **ALLOWED)
     ended = nodes.after()
     assert (ended.outcome, nodes.changes()) == ("blocked", [])
     assert f"{cause} both web1 and web2 of service-web" in ended.reason
+
+
+@pytest.mark.parametrize("guest", [CONTAINER | {"ha": True}, TIED])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_two_containers_of_an_ha_group_block_no_plan(nodes: Nodes, guest: dict[str, Any]) -> None:
+    nodes.cluster.unusual, nodes.cluster.guests[101] = {100: guest, 101: guest}, "pve1"
+    nodes.report("main", body={"ha": [{"id": f"service:ct:{vmid}", "groups": ["prefer1"]} for vmid in (100, 101)]})
+    nodes.patch("pve1", **ALLOWED)
+    assert nodes.after().outcome == "ok"
 
 
 def test_a_member_that_the_reboot_has_stopped_keeps_no_other_away(nodes: Nodes) -> None:

@@ -32,7 +32,7 @@ COPY, STAY = {"with_local_disks": True}, {"allow_downtime": True}
         ({"bridges": ["vmbr1"]}, {}, "blocked", "lacks the bridge vmbr1"),
         ({"cpus": 16}, STAY, "stay", "lacks CPUs"),
         ({"local_resources": ["hostpci0"]}, STAY, "stay", "hostpci0"),
-        ({"local_resources": ["hostpci0"], "ha": True}, STAY, "blocked", "stop it first"),
+        ({"local_resources": ["hostpci0"], "ha": True}, STAY, "stay", "hostpci0"),
         ({"ha": True}, {}, "ha", "b"),
     ],
 )
@@ -47,6 +47,12 @@ def test_one_guest(guest: dict[str, Any], options: dict[str, Any], method: str, 
 def test_a_vm_with_the_cpu_of_its_host_avoids_a_lesser_one(host_cpu: bool, target: str) -> None:
     peers, guests = [replace(PEER, lesser_cpu=True), PEERS[1]], [replace(VM, host_cpu=host_cpu)]
     assert place(replace(READING, peers=peers, guests=guests), MaintenanceOptions())[0][0].target == target
+
+
+def test_an_outdated_agent_cannot_keep_an_ha_guest_on_its_node() -> None:
+    reading = replace(READING, guests=[replace(VM, ha=True, local_resources=["hostpci0"])])
+    [placement], _ = place(reading, MaintenanceOptions(**STAY), outdated=True)
+    assert (placement.method, placement.reason.endswith("stop it first.")) == ("blocked", True)
 
 
 def test_placed_guests_use_up_the_room() -> None:

@@ -1,9 +1,12 @@
 """Evacuate and restore a node of the lab."""
 
+from pathlib import Path
+
 import pytest
 
-from nanny_ops.lab.pve.state.availability import HaGroup, HaResource
+from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Ceph
+from tests.fakes.simulated_pve import SimulatedPve
 from tests.unit.machine.drain.node import Node, node
 
 __all__ = ["node"]
@@ -14,7 +17,7 @@ def test_both_ways_may_be_repeated(node: Node) -> None:
     node.state.ceph = ceph = Ceph()
     node.state.ha["ct:101"] = HaResource("ct:101")
     for _ in range(2):
-        assert node.evacuate(104, 201, parallel=2).outcome == "ok"
+        assert node.evacuate(101, 104, 201, parallel=2).outcome == "ok"
         assert (node.running(), ceph.flags, node.state.ha_maintenance) == ([], {"noout"}, {"pve1"})
     for _ in range(2):
         assert node.do("restore", parallel=2).outcome == "ok"
@@ -28,10 +31,16 @@ def test_what_an_admin_had_set_stays_set(node: Node) -> None:
     assert (ceph.flags, node.state.ha_maintenance) == ({"noout"}, {"pve1"})
 
 
-def test_a_guest_that_ha_may_not_move_is_named(node: Node) -> None:
-    node.state.ha_groups["one"] = HaGroup("one", "pve1", restricted=True)
-    node.state.ha["vm:201"] = HaResource("vm:201", group="one")
-    assert "The HA manager has not moved 201" in node.evacuate().reason
+def test_guests_come_back_in_their_startup_order(tmp_path: Path) -> None:
+    pve, orders = SimulatedPve(tmp_path), {101: "", 102: "order=2", 103: "up=90,order=1", 104: "3", 105: "order=1"}
+    for vmid, startup in orders.items():
+        pve.add(vmid, startup=startup)
+    pve.evacuate({104: "pve2", 105: "pve2"}, staying=[101, 102, 103])
+    pve.reboot("pve1")
+    assert pve.do("restore", guests=[101, 102, 103]).outcome == "ok"
+    assert [vmid for _, vmid, _ in pve.done("vzstart", "vzmigrate")][2:] == [103, 102, 101, 105, 104]
+    since = {task.vmid: task.starttime for task in pve.tasks.of("pve1")}
+    assert since["102"] - since["103"] >= 90
 
 
 def test_a_guest_that_ha_does_not_bring_back_is_migrated(node: Node) -> None:

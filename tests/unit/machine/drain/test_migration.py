@@ -2,12 +2,14 @@
 
 import threading
 import time
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.drain.migration import Migrator
+from tests.fakes.simulated_pve import HOOK, SimulatedPve
 from tests.unit.machine.drain.node import Node, node
 
 __all__ = ["node"]
@@ -25,11 +27,11 @@ def test_guests_that_changed_meanwhile_are_found_or_reported_and_not_started(nod
     assert (node.running(), node.state.guests[101].node) == ([201], "pve1")
 
 
-def test_a_failed_restart_migration_starts_the_container_and_no_other_migration(node: Node) -> None:
+def test_no_migration_follows_one_that_failed(node: Node) -> None:
     node.state.storages["local"].nodes = ("pve1",)
     assert "storage 'local' is not available on node 'pve3'" in node.evacuate(101, 104).reason
     assert node.running() == [101, 104, 201]
-    assert sorted(task.kind for task in node.lab.tasks.of("pve1")) == ["vzmigrate", "vzstart"]
+    assert sorted(task.kind for task in node.lab.tasks.of("pve1")) == ["vzmigrate"]
 
 
 def test_a_container_whose_migration_was_killed_is_started(node: Node) -> None:
@@ -61,3 +63,47 @@ def test_concurrency_is_bounded(
 
     monkeypatch.setattr(node.admin, "post", slow)
     assert node.evacuate(*vmids, parallel=parallel).outcome == "ok"
+
+
+def test_a_container_that_does_not_start_on_its_target_is_moved_back_and_started(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(107, hookscript=HOOK)
+    pve.put_hook("pve1")
+    result = pve.evacuate({107: "pve3"})
+    assert result.reason.endswith(f"script '{HOOK}' does not exist. It runs on pve1.")
+    assert result.reading is not None
+    assert [(guest.node, guest.running, guest.downtime_seconds > 0) for guest in result.reading.guests] == [
+        ("pve1", True, True)
+    ]
+
+
+def test_one_that_does_not_start_at_home_runs_where_it_was(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    guest = pve.add(107)
+    pve.evacuate({107: "pve3"})
+    guest.behaviour.fails_on = {"pve1"}
+    assert (pve.do("restore").outcome, pve.running()) == ("partial", {107: "pve3"})
+
+
+def test_a_refusal_that_leaves_a_guest_running_is_no_downtime(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(104, mp0="/srv,mp=/srv")
+    reading = pve.evacuate({104: "pve3"}).reading
+    assert reading is not None
+    assert (reading.guests[0].downtime_seconds, reading.guests[0].unfinished_move) == (0, False)
+
+
+def test_a_slow_shutdown_is_waited_for(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101).behaviour.shutdown_seconds = 600
+    result = pve.evacuate({101: "pve3"})
+    pve.rounds(100)
+    assert (result.outcome, result.reason, pve.running()) == ("ok", "Guest 101 was slow to shut down.", {101: "pve3"})
+
+
+def test_a_container_that_stops_after_the_wait_is_started_by_the_next_order(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101).behaviour.shutdown_seconds = 2000
+    assert "may still do so" in pve.evacuate({101: "pve3"}).reason
+    pve.rounds(100)
+    assert (pve.running(), pve.do("restore").outcome, pve.running()) == ({}, "ok", {101: "pve1"})

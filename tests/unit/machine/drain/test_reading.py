@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from nanny_ops.lab.pve.state.access import Grant
-from nanny_ops.machine.drain.reading import read, with_config
-from nanny_ops.protocol.drain import DrainGuest, Votes
+from nanny_ops.machine.drain.reading import read
+from nanny_ops.protocol.drain import Votes
 from tests.unit.machine.drain.node import Node, node
 
 __all__ = ["node"]
@@ -16,6 +16,7 @@ __all__ = ["node"]
 def test_a_cluster_with_a_node_down(node: Node) -> None:
     node.state.set_online("pve3", online=False)
     node.lab.stop(104)
+    node.state.update(104, onboot=None)
     found = read(node, [102])
     assert found.votes == Votes(expected=3, total=2, needed=2, own=1)
     assert [(peer.name, list(peer.storages), peer.missing_bridges) for peer in found.peers] == [("pve2", ["local"], [])]
@@ -45,13 +46,3 @@ def test_cpus_are_compared_for_a_vm_that_uses_all_features(node: Node, monkeypat
         assert [peer.name for peer in read(node, []).peers if peer.lesser_cpu] == lesser
     cpus["pve3"] = ("B", "sse avx avx2")
     assert not any(peer.lesser_cpu for peer in read(node, []).peers)
-
-
-def test_what_ties_a_guest_to_its_node() -> None:
-    tied = {"hostpci0": "0000:01:00", "ide2": "local:iso/a.iso,media=cdrom", "mp0": "/srv,mp=/srv", "usb0": "host=1-2"}
-    free = {"serial0": "socket", "usb1": "spice", "ide0": "none,media=cdrom", "mp1": "/nfs,mp=/nfs,shared=1"}
-    disks = {"scsi0": "rbd:vm-1-disk-0,size=1.5G", "unused0": "zfs:vm-1-disk-1"}
-    config = {**tied, **free, **disks, "net0": "virtio=BC:24:11:00:00:01,bridge=vmbr1", "cores": 2}
-    guest = with_config(DrainGuest(vmid=1, kind="qemu", node="a", running=True), config, {"rbd"})
-    assert (guest.local_resources, guest.bridges) == (list(tied), ["vmbr1"])
-    assert [(disk.shared, disk.size) for disk in guest.disks] == [(True, 3 << 29), (False, 0)]

@@ -31,7 +31,9 @@ def test_a_question_is_answered_with_data() -> None:
     assert program.argv == ["pvesh", "get", "/nodes/localhost/lxc/101/status/current", "--output-format", "json"]
 
 
-@pytest.mark.parametrize("said", [f"{UPID}\n", f'some lines\nof {UPID}old\n"{UPID}"\n'])
+@pytest.mark.parametrize(
+    "said", [f"{UPID}\n", f'some lines\nof {UPID}old\n"{UPID}"\n', f'"on another node\\"{UPID}\\""\n']
+)
 def test_an_order_returns_its_task_and_is_given_time(said: str) -> None:
     program = Program(said)
     assert Pvesh(program).post("nodes/localhost/lxc/101/status/shutdown", timeout=600, forceStop=0) == UPID

@@ -1,0 +1,121 @@
+"""What keeps a guest from moving: what Proxmox VE would refuse, what HA forbids, and what a node lacks."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+
+from nanny_ops.protocol.drain import DrainDisk, DrainGuest, DrainPeer, machine_version
+from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.snapshot import PREFIX
+
+#: The share of a node's memory that may be in use after guests have moved to it.
+MEMORY_SHARE = 0.9
+#: Types of local storage whose volumes Proxmox VE copies, and those that take a container's snapshots along.
+COPIED, WITH_SNAPSHOTS = frozenset({"dir", "btrfs", "zfspool", "lvmthin", "lvm"}), frozenset({"zfspool", "btrfs"})
+#: A linked clone has its base in its name, except on LVM-thin, where it is copied like any volume.
+_CLONE = re.compile(r"[:/]base(?:vol)?-\d+-[^/]*/")
+_OWNER = re.compile(r"[:/](?:vm|subvol)-(\d+)-[^/]*$")
+#: Snapshots that a reason names.
+NAMED = 3
+
+
+def obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool) -> tuple[str, str]:
+    """Return why a guest may move to no node, as in "has local disks", and what would help; both may be empty."""
+    if standalone:
+        return "has no other node", ""
+    if refusal := next(_refusals(guest), ""):
+        return refusal, ""
+    causes, flags, remedies = list[str](), list[str](), list[str]()
+    if names := _snapshots_in_the_way(guest):
+        listed = ", ".join(names[:NAMED]) + (", ..." if len(names) > NAMED else "")
+        causes.append(f"has snapshots on local disks ({listed})")
+        remedies.append(_removal(guest, names))
+    if guest.kind == "lxc" and not options.restart_containers:
+        causes.append("moves only by a restart")
+        flags.append("--restart-containers")
+    if (local := local_disks(guest)) and not options.with_local_disks:
+        causes.append(f"has local disks ({', '.join(disk.volume for disk in local)})")
+        flags.append("--with-local-disks")
+    return " and ".join(causes), " and ".join([*remedies, *([f"use {' '.join(flags)}"] if flags else [])])
+
+
+def shortfall(guest: DrainGuest, peer: DrainPeer) -> str:
+    """Return why a node cannot host a guest, as in "lacks memory"; empty if it can."""
+    rules = guest.ha_rules
+    if rules and rules.strict and peer.name not in rules.nodes:
+        return f"is excluded by the HA group or rule {rules.name}"
+    if rules and peer.name in rules.apart:
+        return "has a guest that an HA rule keeps separate from it"
+    return f"lacks {missing}" if (missing := next(_missing(guest, peer), "")) else ""
+
+
+def space(guest: DrainGuest, peer: DrainPeer) -> Counter[str]:
+    """Return the bytes that a guest needs on each storage of a node."""
+    needed = Counter[str]()
+    for disk in guest.disks:
+        needed[disk.storage] += 0 if disk.shared or (disk.replicate and peer.name in guest.replicas) else disk.size
+    return needed
+
+
+def free_memory(peer: DrainPeer) -> float:
+    """Return the bytes of memory that guests may still take on a node."""
+    return peer.memory * MEMORY_SHARE - peer.memory_used
+
+
+def local_disks(guest: DrainGuest) -> list[DrainDisk]:
+    """Return the disks that a migration copies."""
+    return [disk for disk in guest.disks if not disk.shared]
+
+
+def _refusals(guest: DrainGuest) -> Iterator[str]:
+    if guest.local_resources:
+        yield f"is tied to its node by {', '.join(guest.local_resources)}"
+    if guest.ha_rules and guest.node in guest.ha_rules.apart:
+        yield "could not return, since an HA rule keeps it separate from another guest of its node"
+    for disk in local_disks(guest):
+        if _CLONE.search(disk.volume):
+            yield f"is a linked clone on local storage ({disk.volume})"
+        if disk.storage_type and disk.storage_type not in COPIED:
+            yield f"has a disk on {disk.storage}, whose type {disk.storage_type} Proxmox VE does not copy"
+        if (owner := _OWNER.search(disk.volume)) and int(owner[1]) != guest.vmid:
+            yield f"uses a local disk of guest {owner[1]} ({disk.volume})"
+
+
+def _snapshots_in_the_way(guest: DrainGuest) -> list[str]:
+    """Return them; a running VM takes snapshots along only by replication."""
+
+    def moves(disk: DrainDisk) -> bool:
+        return disk.storage_type in WITH_SNAPSHOTS if guest.kind == "lxc" else bool(guest.replicas) and disk.replicate
+
+    return sorted({name for disk in local_disks(guest) if not moves(disk) for name in disk.snapshots})
+
+
+def _removal(guest: DrainGuest, names: list[str]) -> str:
+    command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
+    ours = [name for name in names if name.startswith(PREFIX)]
+    if ours == names:
+        return f"remove these snapshots of earlier patches with {command}"
+    return f"remove them (those of earlier patches with {command})" if ours else "remove them"
+
+
+def _missing(guest: DrainGuest, peer: DrainPeer) -> Iterator[str]:
+    if guest.kind == "qemu" and guest.replicas and peer.name not in guest.replicas:
+        yield "its replica"
+    if guest.memory > free_memory(peer):
+        yield "memory"
+    if guest.kind == "qemu" and guest.cpus > peer.cpus:
+        yield "CPUs"
+    if guest.host_cpu and peer.lesser_cpu:  # Proxmox VE migrates it nonetheless, and it crashes there
+        yield "features of the CPU type host"
+    if machine_version(guest.machine) > machine_version(peer.machine):
+        yield f"a QEMU that runs {guest.machine}"
+    for storage, size in space(guest, peer).items():
+        if storage not in peer.storages:
+            yield f"the storage {storage}"
+        elif size > peer.storages[storage]:
+            yield f"space on {storage}"
+    if (hook := guest.hookscript) and not (
+        hook.storage in peer.storages if hook.shared else hook.volume in peer.hookscripts
+    ):
+        yield f"the hook script {hook.volume}"
+    yield from (f"the bridge {name}" for name in guest.bridges if name in peer.missing_bridges)

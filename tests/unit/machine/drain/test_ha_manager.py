@@ -1,0 +1,82 @@
+"""Drain a node whose guests the HA manager would move by itself."""
+
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
+from tests.fakes.simulated_pve import SimulatedPve
+
+
+@pytest.mark.parametrize("release", ["8.4", "9.2"])
+def test_a_guest_that_prefers_its_node_moves_once_each_way(tmp_path: Path, release: str) -> None:
+    pve = SimulatedPve(tmp_path, release)
+    pve.add(106, ha=True)
+    if release == "8.4":
+        pve.state.ha_groups["first"] = HaGroup("first", "pve1:3,pve2:2,pve3:1")
+        pve.state.update_ha("ct:106", group="first")
+    else:
+        pve.state.ha_rules["first"] = HaRule("first", ("ct:106",), "pve1:3,pve2:2,pve3:1")
+    before = dict(pve.state.ha), dict(pve.state.ha_groups)
+    assert pve.evacuate({106: "pve3"}).outcome == "ok"
+    pve.rounds(10)
+    assert (pve.running(), pve.state.ha_maintenance) == ({106: "pve3"}, {"pve1"})
+    assert (pve.do("restore").outcome, (pve.state.ha, pve.state.ha_groups)) == ("ok", before)
+    assert (pve.running(), len(pve.done("vzshutdown"))) == ({106: "pve1"}, 2)
+
+
+def test_a_container_whose_relocation_fails_runs_and_the_mode_is_not_entered(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True, storage="thin")
+    pve.snapshot(103, "before")
+    assert "non-migratable snapshot exists. It runs on pve1." in pve.evacuate({103: "pve2"}).reason
+    pve.rounds(10)
+    assert (pve.running(), pve.state.ha_maintenance, len(pve.done("vzshutdown"))) == ({103: "pve1"}, set(), 1)
+
+
+def test_one_that_the_manager_gives_up_on_is_brought_back(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True).behaviour.fails_on = {"pve2"}
+    pve.state.update_ha("ct:103", max_relocate=0)
+    assert "startup for container '103' failed. It runs on pve1." in pve.evacuate({103: "pve2"}).reason
+    assert (pve.running(), pve.state.ha["ct:103"].wanted) == ({103: "pve1"}, "started")
+
+
+def test_a_guest_without_a_target_is_not_left_to_the_manager(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True)
+    assert ("no target for the HA guests 103" in pve.evacuate({}).reason, pve.state.ha_maintenance) == (True, set())
+
+
+def test_guests_that_are_kept_together_restart_in_turn_and_are_managed_while_away(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, ha=True)
+    pve.add(102, ha=True)
+    pve.state.ha_rules["pair"] = HaRule("pair", ("ct:101", "ct:102"), affinity="positive")
+    assert pve.evacuate({101: "pve3", 102: "pve3"}).outcome == "ok"
+    pve.rounds(5)
+    assert (pve.running(), pve.done("hamigrate")) == ({101: "pve3", 102: "pve3"}, [])
+    assert list(pve.state.ha.values()) == [HaResource("ct:101"), HaResource("ct:102")]
+
+
+def test_a_guest_that_was_stopped_while_ignored_is_handed_back_stopped(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True)
+    pve.evacuate({}, staying=[103])
+    pve.stop(103)
+    pve.do("restore")
+    pve.rounds(5)
+    assert (pve.running(), pve.state.ha["ct:103"].wanted) == ({}, "stopped")
+
+
+def test_the_mode_ends_although_the_local_manager_stays_in_its_state(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(106, node="pve2", ha=True)
+    pve.evacuate({})
+    pve.state.ha_rules["pin"] = HaRule("pin", ("ct:106",), "pve1", strict=True)
+    pve.state.migrate(106, "pve1")
+    pve.rounds()
+    assert (pve.do("restore").outcome, pve.state.ha_draining) == ("ok", {"pve1"})
+    reading = pve.do("check").reading
+    assert reading is not None
+    assert {gate.state for gate in reading.gates} == {"ok"}
