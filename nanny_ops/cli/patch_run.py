@@ -17,7 +17,7 @@ from nanny_ops.cli.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.patch_view import follow
 from nanny_ops.cli.patch_wait import Waiter
 from nanny_ops.cli.short_id import prefix_callback
-from nanny_ops.cli.table import AsJson, printable, show_one
+from nanny_ops.cli.table import AsJson, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
@@ -282,8 +282,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
             select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
         batch = client.place_batch(body, key=str(uuid.uuid4()))
-        for warning in batch.warnings:
-            typer.echo(printable(warning), err=True)
+        warn(batch.warnings)
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json).for_batch(batch)
         elif typed.watch and batch.placed and not batch.dry:

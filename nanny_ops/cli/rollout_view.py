@@ -10,7 +10,7 @@ import typer
 
 from nanny_ops.cli import exit_code
 from nanny_ops.cli.patch_batch import SKIPPED, format_counts
-from nanny_ops.cli.table import Column, Extra, age, moment, printable, shortened, show, show_one
+from nanny_ops.cli.table import Column, Extra, age, moment, printable, shortened, show, show_one, warn
 from nanny_ops.cli.value_format import format_duration, join_first
 from nanny_ops.client import Client
 from nanny_ops.protocol.patch_batch import Skipped
@@ -54,6 +54,7 @@ MAX_NAMED, MAX_LISTED = 5, 20
 
 def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     """Print a plan, with its summary last, so that it stays visible."""
+    warn(plan.unmatched)
     if as_json:
         show_one(asdict(plan), as_json=True)
         return
@@ -85,6 +86,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
 
 def print_warnings(plan: RolloutPlan) -> None:
     """Print on stderr what is not expected to work in a rollout that has been started."""
+    warn(plan.unmatched)
     for text, names in plan.warnings(brief=True).items():
         typer.echo(printable(f"Warning: {join_first(names, MAX_NAMED)}: {text}"), err=True)
 

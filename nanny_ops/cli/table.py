@@ -9,7 +9,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
@@ -168,3 +168,9 @@ def _named(heading: str, text: str) -> str:
 def _bold(line: str) -> str:
     plain = not is_window() or os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     return line if plain else f"\x1b[1m{line}\x1b[0m"
+
+
+def warn(warnings: Iterable[str]) -> None:
+    """Print the warnings of an answer on stderr."""
+    for warning in warnings:
+        print(f"Warning: {printable(warning)}", file=sys.stderr)

@@ -1,14 +1,13 @@
 """Windows and their occurrences, formatted for the terminal."""
 
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from datetime import datetime
 from typing import Any
 
 from nanny_ops.cli.list_follower import Rows, follow
-from nanny_ops.cli.table import show, show_one
-from nanny_ops.cli.value_format import format_duration, printable
+from nanny_ops.cli.table import show, show_one, warn
+from nanny_ops.cli.value_format import format_duration
 from nanny_ops.protocol.window import CalendarSource, Occurrence, Window, WindowPreview
 
 
@@ -54,14 +53,14 @@ def show_window(window: Window, *, as_json: bool) -> None:
         "description": window.description,
     }
     show_one(asdict(window) if as_json else to_row(window) | more, as_json=as_json)
-    _warn(window.warnings)
+    warn(window.warnings)
 
 
 def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
     """Print occurrences in local time and UTC, and the warnings on stderr."""
     if as_json:
         show_one(asdict(preview), as_json=True)
-        _warn(preview.warnings)
+        warn(preview.warnings)
         return
     rows = [
         {
@@ -74,7 +73,7 @@ def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
     ]
     event = {"event": "event"} if any(item.event for item in preview.occurrences) else {}
     show(rows, {preview.time_zone: "local", "UTC": "utc", **event, "note": "note"}, as_json=False)
-    _warn(preview.warnings)
+    warn(preview.warnings)
 
 
 def period(occurrence: Occurrence | None) -> str:
@@ -87,11 +86,6 @@ def between(start: str, end: str) -> str:
     first, last = datetime.fromisoformat(start), datetime.fromisoformat(end)
     days = (last.date() - first.date()).days
     return f"{first:%a %Y-%m-%d %H:%M}-{last:%H:%M}" + (f"{days:+}d" if days else "")
-
-
-def _warn(warnings: Sequence[str]) -> None:
-    for warning in warnings:
-        print(f"Warning: {printable(warning)}", file=sys.stderr)
 
 
 def _calendar(source: CalendarSource) -> str:

@@ -149,6 +149,8 @@ class RolloutPlan:
     #: For the targets that are not done; the end is null if they fit into no known window.
     estimate_seconds: int
     estimated_end: str | None
+    #: Values of the selection and of the exclusion that no host or guest has; empty once the rollout has ended.
+    unmatched: list[str] = field(default_factory=list)
 
     def packages(self) -> dict[PlannedPackage, list[str]]:
         """Return each package change with the names of its targets, security updates first."""

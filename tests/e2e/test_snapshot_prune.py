@@ -126,7 +126,8 @@ def test_a_snapshot_has_its_row_and_goes_by_order_and_nobody_elses_does(site: Si
     gone = rows(site, state="removed")[first["report"]["protection"]["name"]]
     assert (gone["removed_by"], gone["there"]) == (order["id"], False)
 
-    for words in (["prune", "--older-than", "soon"], ["prune", "--guest", "999"], ["show", "nanny-nothing"]):
+    assert typed(site, "prune", "--older-than", "soon")[0] == 2
+    for words in (["prune", "--guest", "999"], ["show", "nanny-nothing"]):
         code, said = typed(site, *words)
         assert code != 0
         assert said.count("\n") == 1, said

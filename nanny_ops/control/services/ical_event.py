@@ -48,8 +48,8 @@ def is_cancelled(event: Any, *, by_title: bool) -> bool:
     return status in {"CANCELLED", "CANCELED"} or (by_title and bool(_CANCELLED_TITLE.search(title(event))))
 
 
-def end_of(event: Any, *, blackout: bool) -> date:
-    """Return the end of an occurrence; an all-day event without a length lasts for its day.
+def start_and_end(event: Any, *, blackout: bool) -> tuple[date, date]:
+    """Return the times of an occurrence; an all-day event without a length lasts for its day.
 
     Some feeds write such a day as an instant at midnight, which as a blackout would block nothing.
     """
@@ -57,7 +57,7 @@ def end_of(event: Any, *, blackout: bool) -> date:
     end: date = event["DTEND"].dt
     flagged = str(event.get("X-MICROSOFT-CDO-ALLDAYEVENT", "")).upper() == "TRUE"
     all_day = not isinstance(start, datetime) or flagged or (blackout and start.time() == time())
-    return start + timedelta(days=1) if all_day and end == start else end
+    return start, start + timedelta(days=1) if all_day and end == start else end
 
 
 def find_problem(event: Any) -> str:
@@ -86,5 +86,5 @@ def _rule_problem(rule: Any, start: date) -> str:
         endless = re.sub(";(COUNT|UNTIL)=[^;]*", "", rule.to_ical().decode())
         wall = start.replace(tzinfo=None) if isinstance(start, datetime) else datetime.combine(start, time())
         if not fires(endless, wall):
-            return "repeats on a day that never comes; correct or delete it."
+            return "has an RRULE that is invalid or never fires; correct or delete it."
     return ""

@@ -54,7 +54,7 @@ def expand(
         _prune(calendar, is_wanted, is_cancelled)
         for series in recurring_ical_events.of(calendar).series:
             for event in filter(is_wanted, (item.as_component(False) for item in series.between(since, until))):
-                start, end = event["DTSTART"].dt, ical_event.end_of(event, blackout=blackout)
+                start, end = ical_event.start_and_end(event, blackout=blackout)
                 found.add((_to_micros(start, zone), _to_micros(end, zone), _shown(ical_event.title(event))))
                 if len(found) > MAX_EVENTS:
                     raise ValidationFailed(

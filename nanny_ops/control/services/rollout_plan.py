@@ -15,6 +15,7 @@ from nanny_ops.control.services import (
     rollout_ring,
     rollout_window,
     selection,
+    selection_warning,
     window,
 )
 from nanny_ops.control.services import patch_option as options
@@ -109,6 +110,7 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
     skipped = [*refused, *chosen.skipped]
     if not targets:
         reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
+        reason = " ".join([*selection_warning.find(tx, team_id, request.select, request.exclude), reason])
         raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
     own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
@@ -177,6 +179,9 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         skipped=plan.skipped,
         estimate_seconds=int(((continuous_end or now) - now).total_seconds()),
         estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
+        unmatched=[]
+        if progress.state in FINAL_STATES
+        else selection_warning.find(tx, progress.team_id, plan.request.select, plan.request.exclude),
     )
 
 

@@ -4,7 +4,14 @@ from dataclasses import replace
 from datetime import datetime
 from typing import cast
 
-from nanny_ops.control.services import occurrence, schedule_forecast, schedule_span, schedule_terms, schedule_work
+from nanny_ops.control.services import (
+    occurrence,
+    schedule_forecast,
+    schedule_span,
+    schedule_terms,
+    schedule_work,
+    selection_warning,
+)
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import schedule as store
 from nanny_ops.control.store import schedule_run as runs
@@ -50,7 +57,8 @@ def to_response(tx: Tx, schedule: store.Schedule, now: datetime) -> Schedule:
 
 def with_forecast(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with its warnings; that reads the whole fleet of its team, so keep it out of the writer."""
-    return replace(shown, warnings=schedule_forecast.of_schedule(tx, shown, now))
+    unmatched = selection_warning.find(tx, shown.team_id, shown.select, shown.exclude)
+    return replace(shown, warnings=unmatched + schedule_forecast.of_schedule(tx, shown, now))
 
 
 def _to_run(tx: Tx, run: runs.Run) -> ScheduleRun:

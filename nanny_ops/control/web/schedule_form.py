@@ -9,7 +9,7 @@ from fastapi import Response
 
 from nanny_ops.control.api import agent_query
 from nanny_ops.control.api import window as window_api
-from nanny_ops.control.services import patch_option, schedule_forecast, selection
+from nanny_ops.control.services import patch_option, schedule_forecast, selection, selection_warning
 from nanny_ops.control.services import schedule as schedules
 from nanny_ops.control.services import window as windows
 from nanny_ops.control.services.schedule_run import SCHEDULES
@@ -78,8 +78,11 @@ async def add_schedule(visit: AsVisit) -> Response:
         warnings = await agent_query.plan(
             control, lambda tx: schedule_forecast.of_request(tx, fields.team_id, request, starts, visit.now)
         )
+        unmatched = await control.database.read(
+            lambda tx: selection_warning.find(tx, fields.team_id, request.select, request.exclude, chosen.targets)
+        )
         visit.request.state.refused = FormState(sent)
-        values = {"window": window, "runs": runs, "chosen": chosen, "warnings": warnings}
+        values = {"window": window, "runs": runs, "chosen": chosen, "warnings": [*runs.warnings, *unmatched, *warnings]}
         return visit.render("schedule_form.html", preview=request, **values)
 
     def write(tx: Tx) -> str:

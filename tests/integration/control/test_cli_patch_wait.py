@@ -56,8 +56,8 @@ def test_the_worst_end_of_a_batch_counts(server: Server, operator: httpx.Client,
 
 
 def test_no_target_is_no_success(server: Server, operator: httpx.Client) -> None:
-    said = "No host or guest has the tag 'no-such', so that selects nothing.\nNo target matches the selection.\n"
-    assert run_unit(server, operator, "--tag no-such", []) == (4, said)
+    said = "Warning: No host or guest has the tag 'no-such', so that selects nothing.\n"
+    assert run_unit(server, operator, "--tag no-such", []) == (4, f"{said}No target matches the selection.\n")
 
 
 @pytest.mark.rows("F17")

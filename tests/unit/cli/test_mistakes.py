@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli import operator, order
 from nanny_ops.control.services import change
 from nanny_ops.control.store import audit
-from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from tests.unit.cli.test_repetition import COMMANDS
 from tests.unit.control.api.conftest import EMAIL, fleet, order_command
 from tests.unit.control.conftest import empty_store, now
@@ -63,9 +63,16 @@ def test_nothing_is_explained_to_those_who_have_said_it(run: Run) -> None:
     assert run("patch run --preview --node pve1 --kind host --security-updates --security-only --apply").stderr == ""
 
 
-def test_a_tag_that_nobody_has_is_named(run: Run) -> None:
-    done = run("patch run --tag web --exclude-tag prdo")
-    assert done.stderr == "No host or guest has the tag 'prdo', so that excludes nothing. Did you mean 'prod'?\n"
+@pytest.mark.parametrize("command", ["patch run", "rollout plan", "rollout start", "schedule add s --window w"])
+def test_a_tag_that_nobody_has_is_named(run: Run, command: str) -> None:
+    run("window add w --cron @yearly --duration 3h")
+    done = run(f"{command} --tag web --exclude-tag prdo")
+    assert "No host or guest has the tag 'prdo', so that excludes nothing. Did you mean 'prod'?" in done.stderr
+
+
+def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
+    with pytest.raises(ValidationFailed, match="No host or guest has the tag 'wbe'"):
+        run("rollout plan --tag wbe")
 
 
 def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:

@@ -109,7 +109,7 @@ def test_a_renamed_occurrence_leaves_its_series_even_if_it_is_broken() -> None:
     [
         ("FREQ=DAILY;INTERVAL=0", "INTERVAL below 1"),
         ("FREQ=HOURLY;BYMINUTE=0,1,2;BYSECOND=0,1", "hourly at most"),
-        ("FREQ=HOURLY;BYMONTH=2;BYMONTHDAY=30;COUNT=1", "never comes"),
+        ("FREQ=HOURLY;BYMONTH=2;BYMONTHDAY=30;COUNT=1", "never fires"),
     ],
 )
 def test_endless_rules_are_refused_before_they_are_expanded(rule: str, advice: str) -> None:
