@@ -6,14 +6,13 @@ address of one of this machine's interfaces, or with the tag for a control plane
 
 from collections.abc import Collection
 
-from nanny_ops.control.services import validators
+from nanny_ops.control.services import interface, validators
 from nanny_ops.control.services.estimate import Place
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import own_machine as store
 from nanny_ops.control.store.agent import Agent
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.proxmox import Guest
-from nanny_ops.machine import interface
 
 TAG = "nanny-ops"
 GUEST = "The control plane runs in this guest, so nothing else is patched meanwhile."

@@ -3,6 +3,7 @@
 import ipaddress
 import os
 import re
+import socket
 import ssl
 import time
 from collections.abc import Callable
@@ -12,7 +13,6 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
-from nanny_ops.machine import interface
 from nanny_ops.machine.proxmox.conf import GuestConf, parse
 
 _FOLDER = {"lxc": "lxc", "qemu": "qemu-server"}
@@ -33,7 +33,7 @@ def is_local(url: str) -> bool:
     except ValueError:
         own = os.uname().nodename.lower()
         return host in {"localhost", own, own.partition(".")[0]}
-    return address.is_loopback or interface.has_address(address)
+    return address.is_loopback or _is_own(address)
 
 
 @dataclass(frozen=True)
@@ -47,6 +47,17 @@ class Stamp:
     def same(self, other: Any) -> bool:
         """Return whether the file is certainly unchanged."""
         return self.settled and isinstance(other, Stamp) and (self.mtime, self.size) == (other.mtime, other.size)
+
+
+def _is_own(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
+    """Return whether an interface has the address; only then can a socket be bound to it."""
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as tried:
+            tried.bind((str(address), 0))
+    except OSError:
+        return False
+    return not address.is_unspecified
 
 
 class Pmxcfs:

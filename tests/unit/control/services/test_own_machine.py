@@ -2,8 +2,7 @@
 
 import pytest
 
-from nanny_ops.control.services import own_machine, patch_batch, rollout
-from nanny_ops.machine import interface
+from nanny_ops.control.services import interface, own_machine, patch_batch, rollout
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest
 from tests.fakes.simulated_fleet import SimulatedFleet, request

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine import interface
+from nanny_ops.control.services import interface
 
 
 def test_only_the_addresses_of_its_own_devices_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -17,8 +17,7 @@ def test_only_the_addresses_of_its_own_devices_count(tmp_path: Path, monkeypatch
     assert interface.mac_addresses() == ["bc:24:11:00:00:6e"]
 
 
-def test_a_host_needs_both_its_name_and_its_address(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_host_needs_both_its_name_and_its_address() -> None:
     name = os.uname().nodename
-    assert not any(interface.is_this_machine(name, ip) for ip in ("", "127.0.0.1", "203.0.113.9"))
-    monkeypatch.setattr(interface, "has_address", lambda _address: True)
-    assert [interface.is_this_machine(called, "203.0.113.9") for called in (name, f"{name}2")] == [True, False]
+    assert not any(interface.is_this_machine(name, ip) for ip in ("", "localhost", "203.0.113.9"))
+    assert [interface.is_this_machine(called, "127.0.0.1") for called in (name, f"{name}2")] == [True, False]
