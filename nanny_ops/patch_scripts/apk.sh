@@ -10,11 +10,12 @@
 # packages, so --autoremove adds nothing; such removals are listed. Packages can only be selected by name; their
 # versions are checked afterwards. A dry run keeps its indexes in a temporary directory.
 self=apk.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # allows a colon: fleet-wide holds may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*'
 manager=apk program=apk
 family='Alpine Linux and what else is like it'
 lock_words='unable to lock database|failed to lock'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
@@ -89,10 +90,10 @@ awk -v OFS='\t' "$awk_cause"'/:SSL routines:/ { ssl = $0; sub(/.*:SSL routines:[
         return why
     }' "$said.errors" "$said" >"$work/missed"
 if [ "$code" -ne 0 ] || [ -s "$work/missed" ]; then
-    [ -s "$work/missed" ] || fail 100 "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."
+    [ -s "$work/missed" ] || fail_refresh "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."
     report_missed "$work/missed"
     if grep -h -E '(; |^OK: )0 distinct packages' "$said" "$said.errors" | grep -q . || none_answers; then
-        fail 100 "no repository could be refreshed: $incomplete."
+        fail_refresh "no repository could be refreshed: $incomplete."
     fi
     # Without this option, apk 2.14 and newer do nothing while any repository is unreachable.
     if knows --force-missing-repositories; then missing=--force-missing-repositories; fi
@@ -121,43 +122,44 @@ plan() { # words
         $1 != "Reinstalling" && $4 == "->" { print $2, $3, $5, $6 }' | sort -u >"$work/planned"
 }
 caught() { # the first package of the plan that must not change
-    awk -F '\t' 'FILENAME == ARGV[1] { out[$1] = 1; next } $1 in out { print $1; exit }' "$work/staying" "$work/planned"
+    matching "$work/staying" <"$work/planned" | sed -n "1s/$tab.*//p"
 }
 
 by_name=false
 set --
 if $dist_upgrade; then set -- --available; fi
-# Plan again by name, without the packages in $work/staying and those that depend on their upgrade.
+# Plan again by name, without the packages in $work/staying and those that depend on their upgrade. --available is
+# left out, since it upgrades everything, whatever is named.
 plan_others() {
     by_name=true
-    awk -F '\t' -v only="$only_given" 'FILENAME == ARGV[1] { wanted[$1] = 1; next } FILENAME == ARGV[2] { out[$1] = 1; next }
-        $2 == "" || $3 == "" || $1 in out { next }
+    matching "$work/staying" not <"$work/planned" | awk -F '\t' -v only="$only_given" 'FILENAME == ARGV[1] { wanted[$1] = 1; next }
+        $2 == "" || $3 == "" { next }
         only == "true" && !($1 in wanted) { next }
-        { print $1 }' "$work/only" "$work/staying" "$work/planned" >"$work/chosen"
-    plan_chosen "$@"
+        { print $1 }' "$work/only" - >"$work/chosen"
+    plan_chosen
     if [ -n "$(caught)" ]; then
         cp "$work/chosen" "$work/each"
         : >"$work/free"
         while read -r name; do
             echo "$name" >"$work/chosen"
-            plan_chosen "$@"
+            plan_chosen
             [ -n "$(caught)" ] || echo "$name" >>"$work/free"
         done <"$work/each"
         cp "$work/free" "$work/chosen"
-        plan_chosen "$@"
+        plan_chosen
         [ -z "$(caught)" ] || fail 100 "$(caught) must stay as it is, but these packages cannot be upgraded without it."
     fi
 }
-plan_chosen() { # options
+plan_chosen() {
     : >"$work/planned"
     if [ -s "$work/chosen" ]; then
         # shellcheck disable=SC2046 # names hold no blanks
-        plan "$@" $(cat "$work/chosen")
+        plan $(cat "$work/chosen")
     fi
 }
 plan "$@"
 cp "$work/exclude" "$work/staying"
-if $only_given || [ -s "$work/exclude" ]; then plan_others "$@"; fi
+if $only_given || [ -s "$work/exclude" ]; then plan_others; fi
 
 package_errors() { # plan: its packages that apk named in an error, with the reason
     cat "$said.errors" "$said" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { if ($3 != "") name[$1 "-" $3] = $1; next }
@@ -178,7 +180,7 @@ if ! $dry_run && [ -s "$work/planned" ]; then
     package_errors "$work/planned" >"$work/unfetched"
     if [ -s "$work/unfetched" ]; then
         cut -f 1 "$work/unfetched" >>"$work/staying"
-        plan_others "$@"
+        plan_others
     fi
 fi
 
@@ -201,7 +203,7 @@ if [ -s "$work/planned" ]; then
 fi
 
 why_left() { # name
-    if grep -q -x -F -e "$1" "$work/exclude"; then echo excluded; return; fi
+    if is_excluded "$1"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/locked"; then echo held; return; fi
     if cut -f 1 "$work/unfetched" | grep -q -x -F -e "$1"; then echo not_fetched; return; fi
     echo kept_back
@@ -210,7 +212,7 @@ leave
 
 perform() {
     # shellcheck disable=SC2046 # names hold no blanks
-    if $by_name; then set -- "$@" $(cat "$work/chosen"); fi
+    if $by_name; then set -- $(cat "$work/chosen"); fi
     apk_ upgrade "$@"
     result=$?
     # Packages from a local directory are not fetched first; apk skips one that is unavailable.

@@ -15,11 +15,13 @@ self=apt.sh
 family='Debian and its kin'
 name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
 . "${0%/*}/apt_index.sh"
 . "${0%/*}/apt_state.sh"
+. "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_report.sh"
@@ -68,7 +70,12 @@ meant() {
 }
 # awk: whether the package in the first column is named in such a list.
 # shellcheck disable=SC2016 # these are awk's
-awk_named='function named(list,    bare) { bare = $1; sub(/:.*/, "", bare); return ("=" $1 in list) || (bare in list) }
+awk_named=$awk_matches'function named(list,    bare, entry) {
+    bare = $1; sub(/:.*/, "", bare)
+    if (("=" $1) in list || bare in list) return 1
+    for (entry in list) if (entry ~ /[*?]/ && matches(entry !~ /^=/ ? bare : entry !~ /:/ && $1 != bare ? "" : "=" $1, entry)) return 1
+    return 0
+}
 '
 meant "$exclude" >"$work/exclude"
 meant "$only" >"$work/only"
@@ -108,6 +115,7 @@ has_security=$(security_known)
 if $security_only && ! $has_security; then
     partly="${partly:+$partly; }no security repository is configured, so security updates cannot be identified"
 fi
+read_versions
 
 round=0
 while plan; do
@@ -120,7 +128,7 @@ done
 
 report_left
 readable <"$work/plan"
-[ -s "$work/plan" ] || echo "Nothing to upgrade."
+[ -s "$work/plan" ] || no_changes
 unpacked >"$work/unpacked"
 check_room "$work/plan"
 ! $dry_run || finish "$work/plan"

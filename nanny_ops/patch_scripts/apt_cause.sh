@@ -2,11 +2,12 @@
 # Find the cause of a failure in the output of apt-get or dpkg. It is near the line with "error": after it for dpkg, before
 # it for package scripts and hooks. The summary at the end of apt-get does not name it.
 
-# awk: a line without the server's address, credentials and extra blanks.
+# awk: a line without the server's address, credentials and extra blanks. A long one loses its middle, since the cause
+# is at its start or at its end.
 awk_words='function words(line) {
     gsub(/ *\[IP: [^]]*\]/, "", line); gsub(/:\/\/[^\/@ ]*@/, "://", line); gsub(/[ \t\r]+/, " ", line)
     sub(/^ /, "", line); sub(/[ .:]+$/, "", line)
-    return substr(line, 1, 300)
+    return length(line) > 450 ? substr(line, 1, 200) " ... " substr(line, length(line) - 244) : line
 }
 '
 
@@ -18,13 +19,22 @@ join() { # join lines with this separator
 causes() {
     awk "$awk_words"'
     function add(rank, text) { if (!(text in printed)) { printed[text] = ++count; found[rank] = found[rank] text "\n" } }
-    function detail(line) { line = words(line); if (line != "" && ++details <= 3) more = more (more == "" ? "" : "; ") line }
-    function before(    text, i) {
+    function detail(line) { # the first three lines and the last
+        line = words(line)
+        if (line != "" && ++details <= 3) more = more (more == "" ? "" : "; ") line
+        else if (line != "") final = "; " line
+    }
+    function first(pattern,    i) { for (i = 1; i <= said; i++) if (tolower(speech[i]) ~ pattern) return i }
+    function before(    text, i) { # the last three lines of a script, after an earlier one that names a cause
+        i = first("no space left|quota exceeded|read-only file|out of memory|cannot allocate|denied|not permitted|already in use")
+        if (!i) i = first("(^|[^a-z])(error|fatal|emerg|e:|cannot|could not|unable to|invalid|not found|no such|failed)([^a-z-]|$)")
+        if (i && i < said - 2) text = speech[i]
         for (i = (said > 3 ? said - 2 : 1); i <= said; i++) text = text (text == "" ? "" : "; ") speech[i]
         said = 0
         return text == "" ? "" : " (output: " text ")"
     }
     function close_block() {
+        more = more final; final = ""
         if (block == "dpkg" && more ~ /^dependency problems/) add(3, subject ": " (lacking == "" ? more : lacking))
         else if (block == "dpkg") add(1, subject (more == "" ? "" : ": " more) (more ~ /subprocess|script/ ? before() : ""))
         else if (block == "error") add(rank, subject (more == "" ? "" : ": " more))
@@ -70,5 +80,5 @@ causes() {
 }
 # Print the two most specific causes after a colon, or nothing.
 describe_cause() {
-    causes "$@" | head -n 2 | join '; ' | sed 's/^./: &/' | cut -c 1-600
+    causes "$@" | head -n 2 | join '; ' | sed 's/^./: &/'
 }

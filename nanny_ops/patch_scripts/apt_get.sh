@@ -2,15 +2,19 @@
 # Run apt-get with the configuration and preferences of this run, and wait for locks.
 
 # An excluded package is pinned to its installed version, so that no dependency can upgrade it either. The pin has the
-# highest priority and comes first, because an administrator may have pinned the package to a newer version. A barred
-# version is only removed as a candidate: another available version is used instead.
+# highest priority and comes first, because an administrator may have pinned the package to a newer version. Its other
+# versions get a negative priority, which also keeps away a package that is not installed yet. A barred version is only
+# removed as a candidate: another available version is used instead.
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
-    awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }
-        named(out) { printf "\nPackage: %s\nPin: version %s\nPin-Priority: 32767\n", $1, $2 }
-    ' "$work/pinned" "$work/before" >"$work/preferences"
-    awk -F '\t' '{ printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $2 }' "$work/barred" >>"$work/preferences"
-    if [ -r "$preferences" ]; then echo && cat "$preferences"; fi >>"$work/preferences"
+    {
+        awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }
+            named(out) { printf "\nPackage: %s\nPin: version %s\nPin-Priority: 32767\n", $1, $2 }
+        ' "$work/pinned" "$work/before"
+        awk '{ if (!sub(/^=/, "")) $0 = $0 ":any"; printf "\nPackage: %s\nPin: version *\nPin-Priority: -1\n", $0 }' "$work/exclude"
+        awk -F '\t' '{ printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $2 }' "$work/barred"
+        if [ -r "$preferences" ]; then echo && cat "$preferences"; fi
+    } >"$work/preferences"
 }
 
 write_configuration() {
@@ -19,7 +23,7 @@ write_configuration() {
         echo 'Dpkg::Options { "--force-confdef"; "--force-confold"; };'
         echo 'Dpkg::Use-Pty "false";'
         # What is excluded is not removed either.
-        sed 's/^=//; s/:.*//; s/[.+]/\\\\&/g; s/.*/APT::NeverAutoRemove { "^&$"; };/' "$work/exclude"
+        sed 's/^=//; s/:.*//; s/[.+]/[&]/g; s/[*]/.*/g; s/?/./g; s/.*/APT::NeverAutoRemove { "^&$"; };/' "$work/exclude"
         echo "APT::NeverAutoRemove { \"^($products)\$\"; };"
         if $dry_run; then
             echo "Dir::State::lists \"$work/lists\";"

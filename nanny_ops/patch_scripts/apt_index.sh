@@ -63,8 +63,13 @@ unrefreshed() {
         else sub(/\/\.\/$/, " ./", name[count])
         next
     }
-    /^ / { if (failed) because(failed, words($0), 4); failed = 0; next }
-    { failed = 0 }
+    /^ / { # the reason may continue over several lines
+        if (!failed || weighs[failed] > 4 || /Hashes of |^ *- [A-Za-z0-9]*:|Last modification|Release file created/) next
+        if (continued && !index(why[failed], words($0))) why[failed] = words(why[failed] "; " words($0))
+        else if (weighs[failed] < 4) { because(failed, words($0), 4); continued = 1 }
+        next
+    }
+    { failed = continued = 0 }
     /^(Hit|Get):[0-9]+ / { answer[++answers] = plain($0); next }
     /^Err:[0-9]+ / { failed = repository($0); if (!failed) failed = unknown($0); dead[failed] = 1; next }
     /^(E|W|Error|Warning): / { one = repository($0) }
@@ -136,7 +141,7 @@ read_indexes() {
     if [ ! -s "$work/dead" ]; then # a hook has failed, but all indexes were fetched; or none was tried
         ! grep -q 'Could not open lock' "$work/update" || fail 100 "apt-get has no permission to refresh its indexes$(describe_cause "$work/update")."
         grep -q 'Problem executing scripts' "$work/update" ||
-            fail 100 "the package indexes could not be refreshed$(describe_cause "$work/update")."
+            fail_refresh "the package indexes could not be refreshed$(describe_cause "$work/update")."
         return
     fi
     continue_without
@@ -151,10 +156,10 @@ continue_without() { # the repositories in $work/dead
     leave_out "$work/dead" "$lists"
     ! grep -q Packages "$work/left-out" || view_lost=true
     cut -f 1 "$work/dead" | notes not_refreshed repository
-    partly=$(cut -f 1 "$work/dead" | head -n 5 | cut -c 1-400 | join '; ')
+    partly=$(cut -f 1 "$work/dead" | head -n 5 | join '; ')
     others=$(($(wc -l <"$work/dead") - 5))
     [ "$others" -le 0 ] || partly="$partly; and $others more"
-    [ -s "$work/alive" ] || fail 100 "the package indexes could not be refreshed: $partly"
+    [ -s "$work/alive" ] || fail_refresh "the package indexes could not be refreshed: $partly"
     partly="not refreshed, so their updates are unknown: $partly"
     echo "$partly"
 }

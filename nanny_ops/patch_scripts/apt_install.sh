@@ -109,10 +109,16 @@ report_changes() {
     ' "$work/planned" "$work/before" "$work/after" | sort >"$work/changed"
     beside | comm -13 "$work/beside-before" - | sed "s|^[^ ]* *$root||" | notes conffile path
 }
-# Planned changes that were not made: barred versions with the reason, the others in "missed".
+# Planned changes that were not made: barred versions with the reason, the others in "missed". An upgrade that the last
+# plan no longer has depends on a barred version.
 report_missing() {
-    awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 "\t" ($4 == "" ? "not_fetched" : $4) }
-    ' "$work/before" "$work/barred" | notes left name old_version version why
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { done[$1, $3] = 1; next }
+        FILENAME == ARGV[2] { barred[$1, $2] = $4 == "" ? "not_fetched" : $4; next }
+        FILENAME == ARGV[3] { last[$1] = 1; next }
+        $3 == "" || (($1, $3) in done) || seen[$1, $3]++ { next }
+        ($1, $3) in barred { print $1, $2, $3, barred[$1, $3], $5; next }
+        $2 != "" { print $1, $2, $3, ($1 in last ? "failed" : "kept_back"), $5 }
+    ' "$work/changed" "$work/barred" "$work/plan" "$work/planned" | notes_left
     unfetched=$(awk -F '\t' '$4 == "" { print $1 " " $2 " (" $3 ")" }' "$work/barred" | head -n 10 | join ', ')
     [ -z "$unfetched" ] || partly="${partly:+$partly; }not downloaded, so not installed: $unfetched"
     missed=$(awk -F '\t' 'FILENAME == ARGV[1] { done[$1 "\t" $3] = 1; next } FILENAME == ARGV[2] { done[$1 "\t" $2] = 1; next }

@@ -33,28 +33,13 @@ guarded() { # a simulation: print the guarded and essential packages that it rem
     } | sort -u | join ', '
 }
 
-# Whether an update is a security update, by its suite's name: "true"; "false" if the distribution's security suite is
-# configured and does not offer it; empty if unknown, as for a third-party repository or without a security suite.
-awk_security='function security(from) {
-    if (tolower(from) ~ /(^|, )debian-security:|[a-z0-9]-security( |,|$)/) return "true"
-    return classified == "true" && from ~ /(^|, )(Debian|Ubuntu|Devuan|Raspbian)( Backports)?:/ ? "false" : ""
-}
-'
-security_known() {
-    if [ -n "$(find "$lists" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then
-        echo true
-    else
-        echo false
-    fi
-}
-
 # A full upgrade prefers removing an excluded package to keeping another one back, and respects only holds. So it is
 # simulated with a dpkg status in which excluded packages are held; "held" has the options for that.
 hold_excluded() {
     held=''
     if ! $dist_upgrade || [ ! -s "$work/pinned" ]; then return; fi
-    awk 'FILENAME == ARGV[1] { sub(/^=/, ""); sub(/:.*/, ""); out[$1] = 1; next }
-        /^Package: / { excluded = $2 in out }
+    awk "$awk_matches"'FILENAME == ARGV[1] { sub(/^=/, ""); sub(/:.*/, ""); out[$1] = 1; next }
+        /^Package: / { excluded = 0; for (entry in out) if (matches($2, entry)) excluded = 1 }
         excluded && /^Status: install / { sub(/install/, "hold") }
         { print }' "$work/pinned" "$status" >"$work/status"
     held="-o=Dir::State::status=$work/status -o=Dir::Cache::pkgcache="
@@ -73,6 +58,12 @@ plan() {
         fail "$refused" "apt-get cannot plan an upgrade$(describe_cause "$work/all" "$work/errors")."
     }
     simulated "$work/all" >"$work/possible"
+    if [ -s "$work/pinned" ]; then # what the exclusions change
+        apt-get -q -s -c "$work/plain.conf" "$@" </dev/null >"$work/simulation" 2>/dev/null
+        simulated "$work/simulation"
+    else
+        cat "$work/possible"
+    fi >"$work/unrestricted"
     : >"$work/unneeded"
     if $autoremove; then # a package named for an upgrade counts as needed
         apt -s autoremove >"$work/simulation" 2>/dev/null
@@ -106,22 +97,28 @@ plan() {
 choose() {
     section 'The following packages will be DOWNGRADED' "$work/all" >"$work/downgrades"
     awk -F '\t' -v only="$only_given" -v wanted_security="$security_only" -v classified="$has_security" "$awk_named$awk_security"'
-        FILENAME == ARGV[1] { wanted[$1] = 1; next }
-        FILENAME == ARGV[2] || FILENAME == ARGV[3] { unwanted[$1] = 1; next }
+        FILENAME == ARGV[2] { wanted[$1] = 1; next }
+        FILENAME == ARGV[3] || FILENAME == ARGV[4] { unwanted[$1] = 1; next }
         $2 == "" || $3 == "" || $2 == $3 || ($1 in unwanted) { next }
         only == "true" && !named(wanted) { next }
-        wanted_security == "true" && security($4) != "true" { next }
+        wanted_security == "true" && security($1, $3, $4) != "true" { next }
         { print $1 "=" $3 }
-    ' "$work/only" "$work/unneeded" "$work/downgrades" "$work/possible" >"$work/chosen"
+    ' "$work/versions" "$work/only" "$work/unneeded" "$work/downgrades" "$work/possible" >"$work/chosen"
     sed 's/=.*//' "$work/chosen" >"$work/names"
 }
 # Whether the simulated removals are acceptable. They are not while a previously known repository is missing, since its
-# packages would be removed for lack of their new versions, and never for an essential package. Removing a Proxmox
-# product aborts the run, since its vendor supports only the full upgrade.
+# packages would be removed for lack of their new versions, nor if only an exclusion makes them necessary, and never
+# for an essential package. Removing a Proxmox product aborts the run, since its vendor supports only the full upgrade.
 may_remove() {
     simulated "$work/simulation" | awk -F '\t' 'FILENAME == ARGV[1] { unneeded[$1] = 1; next } $3 == "" && !($1 in unneeded) { print $1 }
     ' "$work/unneeded" - >"$work/removals"
     [ -s "$work/removals" ] || return 0
+    forced=$(awk -F '\t' '$3 != "" { next } FILENAME == ARGV[1] { goes[$1] = 1; next } !($1 in goes) { print $1 }
+    ' "$work/unrestricted" "$work/possible" | grep -x -F -f "$work/removals" | join ' ')
+    if [ -n "$forced" ] && [ -s "$work/pinned" ]; then
+        echo "Upgrades that remove packages are left, because the exclusions would cost these packages: $forced"
+        return 1
+    fi
     danger=$(guarded "$work/simulation")
     if [ -n "$danger" ] && [ -n "$product" ]; then
         simulated "$work/simulation" | add_knowledge >"$work/plan"
@@ -172,7 +169,7 @@ add_knowledge() {
     while read -r word; do set -- "$@" "$word"; done <"$work/command"
     apt --print-uris "$@" >"$work/addresses" 2>/dev/null || echo unknown >"$work/addresses"
     awk -F '\t' -v classified="$has_security" -v native="$native" "$awk_security"'
-        FILENAME == ARGV[1] {
+        FILENAME == ARGV[2] {
             if ($0 == "unknown") unknown = 1
             if (substr($0, 1, 1) != "\047") next
             split($0, word, " "); split(word[2], part, "_")
@@ -182,8 +179,8 @@ add_knowledge() {
             next
         }
         $2 != "" && $2 == $3 { next }
-        { bytes = unknown || $3 == "" ? "" : 0 + size[$1 "=" $3]; print $1 "\t" $2 "\t" $3 "\t" $4 "\t" ($3 == "" ? "" : security($4)) "\t" bytes }
-    ' "$work/addresses" -
+        { bytes = unknown || $3 == "" ? "" : 0 + size[$1 "=" $3]; print $1 "\t" $2 "\t" $3 "\t" $4 "\t" ($3 == "" ? "" : security($1, $3, $4)) "\t" bytes }
+    ' "$work/versions" "$work/addresses" -
 }
 
 # The packages of the plan with the KiB that each takes unpacked, as far as the indexes report.

@@ -3,7 +3,6 @@
 
 # Packages deferred by a phased update: those that would be upgraded if phasing were complete. Some releases of apt
 # report them, others keep them back silently or do not show them.
-every_phase=APT::Get::Always-Include-Phased-Updates=true
 phased() {
     sed -n '/^The following upgrades have been deferred due to phasing:/,/^[^ ]/p' "$work/all" | grep '^ ' | tr -s ' ' '\n'
     find "$lists" -maxdepth 1 -name '*_Packages*' \( -name '*.lz4' -o -name '*.gz' -o -name '*.xz' -o -name '*.zst' -o \
@@ -15,37 +14,49 @@ phased() {
     ' "$work/possible" -
 }
 
-# Print notes for packages that are upgradable under the administrator's preferences but not in the plan.
+# Print a note for each update that is not in the plan: the candidates under the administrator's preferences, the versions
+# that these preferences keep away, and new packages that an exclusion keeps away.
 report_left() {
-    command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase" 2>/dev/null </dev/null | awk -v native="$native" '
-        match($0, / \[upgradable from: [^]]*\]$/) {
-            old = substr($0, RSTART + 19, RLENGTH - 20); name = $1; sub(/\/.*/, "", name)
-            if ($3 != native && $3 != "all") name = name ":" $3
-            if (old == $2) next # the same version once more
-            print name "\t" old "\t" $2
-        }' >"$work/upgradable"
+    {
+        command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase" 2>/dev/null </dev/null | awk -v OFS='\t' -v native="$native" '
+            match($0, / \[upgradable from: [^]]*\]$/) {
+                old = substr($0, RSTART + 19, RLENGTH - 20); name = suites = $1; sub(/\/.*/, "", name); sub(/^[^\/]*\//, "", suites)
+                if ($3 != native && $3 != "all") name = name ":" $3
+                if (old != $2) print name, old, $2, suites # else the same version once more
+            }'
+        awk -F '\t' -v OFS='\t' '$5 == "pinned" { print $1, $2, $3, "", $5 }' "$work/versions"
+        awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted"
+    } >"$work/upgradable"
     phased >"$work/phased"
     apt-mark showhold -c "$work/plain.conf" | sed "s/:$native\$//" >"$work/holds"
-    awk -F '\t' -v only="$only_given" -v security_only="$security_only" -v classified="$has_security" "$awk_named$awk_security"'
-        FILENAME == ARGV[1] { wanted[$1] = 1; next }
-        FILENAME == ARGV[2] { planned[$1] = 1; next }
-        FILENAME == ARGV[3] { held[$1] = 1; next }
-        FILENAME == ARGV[4] { phased[$1] = 1; next }
-        FILENAME == ARGV[5] { asking[$1] = 1; next }
-        FILENAME == ARGV[6] { out[$1] = 1; next }
-        FILENAME == ARGV[7] { if ($3 != "") offered[$1] = $4; next }
-        ($1 in planned) || (only == "true" && !named(wanted)) { next }
-        $1 in held { why = "held" }
-        !($1 in held) {
-            why = ($1 in phased) ? "phased" : named(asking) ? "conffile" : named(out) ? "excluded" : "kept_back"
-            if (why == "kept_back" && ($1 in offered)) { # it was not asked for
-                if (security_only != "true" || security(offered[$1]) != "") next
-                why = "security_unknown"
-            }
+    awk -F '\t' -v OFS='\t' -v only="$only_given" -v security_only="$security_only" -v classified="$has_security" "$awk_named$awk_security"'
+        FILENAME == ARGV[2] { wanted[$1] = 1; next }
+        FILENAME == ARGV[3] { planned[$1] = $3; next }
+        FILENAME == ARGV[4] { held[$1] = 1; next }
+        FILENAME == ARGV[5] { phased[$1] = 1; next }
+        FILENAME == ARGV[6] { asking[$1] = 1; next }
+        FILENAME == ARGV[7] { out[$1] = 1; next }
+        FILENAME == ARGV[8] { if ($3 != "") offered[$1] = $4; next }
+        ($1 in planned) && ($5 != "pinned" || planned[$1] == "") { next }
+        {
+            flag = security($1, $3, $5 != "pinned" && ($1 in offered) ? offered[$1] : $4)
+            if ($1 in held) why = "held"
+            else if ($5 == "pinned") why = "pinned"
+            else if ($1 in phased) why = "phased"
+            else if (named(asking)) why = "conffile"
+            else if (named(out)) why = "excluded"
+            else if (only == "true" && !named(wanted)) why = "not_selected"
+            else if (security_only == "true" && flag != "true") why = flag == "" ? "security_unknown" : "not_security"
+            else why = "kept_back"
+            # One line for each package: the pinned version replaces the candidate only if it alone has a fix.
+            if (!($1 in line)) order[++count] = $1
+            else if (flag != "true" || flags[$1] == "true") next
+            line[$1] = $1 OFS $2 OFS $3 OFS why OFS flag; flags[$1] = flag
         }
-        { print $1 "\t" $2 "\t" $3 "\t" why }
-    ' "$work/only" "$work/plan" "$work/holds" "$work/phased" "$work/asking" "$work/exclude" "$work/possible" "$work/upgradable" >"$work/left"
-    notes left name old_version version why <"$work/left"
+        END { for (i = 1; i <= count; i++) print line[order[i]] }
+    ' "$work/versions" "$work/only" "$work/plan" "$work/holds" "$work/phased" "$work/asking" "$work/exclude" "$work/possible" \
+        "$work/upgradable" >"$work/left"
+    notes_left <"$work/left"
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"
     while read -r name; do
         name=${name#=}
@@ -83,6 +94,9 @@ report_restarts() {
         fi
     fi
     if ! in_container; then
+        for name in intel-microcode amd64-microcode; do
+            if grep -q "^$name$tab.* installed\$" "$work/known"; then new_microcode %Y "$database/info/$name.list"; fi
+        done >>"$work/why"
         running=$(uname -r) newest=$(next_kernel)
         if [ -n "$newest" ]; then
             note kernel running "$running" newest "$newest"

@@ -21,7 +21,7 @@ awk_plain='function plain(line,    kind, file) {
 awk_cause='function names_cause(low) {
     if (low ~ /all mirrors (were|are) |no more mirrors|some packages from local repository/ ||
         low ~ /error trying to read from|download \(curl\) error for|^ignoring repositories|error code: / ||
-        low ~ /opening from cache/) return 0
+        low ~ /opening from cache|failed to resolve the transaction/) return 0
     if (low ~ /^you have enabled checking|^accepting packages with wrong|^however if you made certain/ ||
         low ~ /should be used within|^looking for gpg key|^gpg key at .* already installed/ ||
         low ~ /^the gpg keys listed for|^(warning: )?.*header v[0-9].* key id |^at least .* space needed/) return 0 # advice
@@ -42,10 +42,10 @@ awk_cause='function names_cause(low) {
         low ~ /scriptlet failed|exited with error|failed to execute correctly|lua script failed/ ||
         low ~ /conflicts with|exists in filesystem|breaks dependency|unable to satisfy|nothing provides/ ||
         low ~ /trying to overwrite|requires: |required by|masked in:|no such package|(^| )(breaks|satisfies): / ||
-        low ~ /but none of the providers|cannot install both|requirement cannot be provided/
+        low ~ /repository tag .* does not exist|but none of the providers|cannot install both|requirement cannot be provided/
 }
 function only_says_so(low) {
-    return low ~ /transaction failed|error downloading packages|transaction (test|check) error/ ||
+    return low ~ /failed to resolve the transaction|transaction failed|error downloading packages|transaction (test|check) error/ ||
         low ~ /errors during downloading|failed to download metadata|gpg check failed/ ||
         low ~ /repositories have not been refreshed|because of the above error|is invalid\.?$/ ||
         low ~ /failed to retrieve (new|some)|installation has been aborted|problem occurred during/ ||
@@ -67,23 +67,25 @@ function hint(low) {
 function bare(line) {
     gsub(/[[:space:]]+/, " ", line)
     if (sub(/^[0-9A-F]+:error:[0-9A-F]*:SSL routines:[^:]*:/, "SSL: ", line)) sub(/:[^ ]*\.c:.*/, "", line)
-    while (sub(/^ *(>>> |\[[A-Z]+\] |[Ee]rror: |ERROR: |[Ww]arning: |WARNING: |:: |- |[Pp]roblem: |Error message: |\* )/, "", line)) {}
+    while (sub(/^ *(>>> |\[[A-Z]+\] |[Ee]rror: |ERROR: |[Ww]arning: |WARNING: |:: |- |[Pp]roblem:? ([0-9]+: )?|Error message: |\* )/, "", line)) {}
     sub(/^ /, "", line); sub(/ \(IP: [^)]*\)/, "", line); sub(/ \(CAfile: [^)]*\)/, "", line); sub(/\.? Calculated: .*/, "", line); sub(/ Do you want to .*/, "", line); sub(/ after [0-9]+ ms/, "", line)
     sub(/^Check that the correct key URLs.*Failing package is: /, "The keys of its repository have not signed ", line)
-    sub(/^However, /, "", line); sub(/[ .:]+$/, "", line)
+    sub(/^However, /, "", line); sub(/ Use --force-[a-z-]* to .*/, "", line); sub(/[ .:]+$/, "", line)
     while (match(line, /:\/\/[^\/@ ]*@/)) line = substr(line, 1, RSTART + 2) substr(line, RSTART + RLENGTH)
-    return substr(line, 1, 300)
+    return length(line) > 450 ? substr(line, 1, 200) " ... " substr(line, length(line) - 244) : line # the cause may end it
 }
 '
 
 # Print the cause that a package manager reported, in one line of at most three parts: lines that name a cause, else the
-# first error, else the first generic failure message. Input: files, or stdin.
+# first error with the warning before it and the indented lines after it, else the first generic failure message. Input: files, or stdin.
 cause() {
     cat "$@" 2>/dev/null | awk "$awk_plain$awk_cause"'
         /^<\?xml/ { begun = 1 }
         { line = plain($0); low = tolower(line); sub(/^ +/, "", low) }
         line ~ /^ *$/ || low in seen { next }
-        { seen[low] = 1 }
+        { seen[low] = 1; warning = previous ~ /^warning/ ? bare(above) ": " : ""; previous = low; above = line }
+        below && line ~ /^[ \t]/ { details = details (details == "" ? ": " : "; ") bare(line) }
+        line !~ /^[ \t]/ { below = 0 }
         # A failed mirror is not a cause if the next one had the file; if none had it, the file is reported again.
         /^\[MIRROR\] / { file = $2; if (!(file in mirror)) mirror[file] = line; next }
         /^\[FAILED\] / { if ($2 in mirror) { file = $2; line = mirror[file]; low = tolower(line) } }
@@ -103,11 +105,11 @@ cause() {
             if (n < 3) { said[++n] = line; found[n] = line hint(low) }
             next
         }
-        only_says_so(low) { if (vague == "") vague = bare(line); next }
-        error == "" && low ~ /^(error|failed|problem|rpm:)/ { error = bare(line) }
+        only_says_so(low) { if (vague == "") { vague = warning bare(line); below = error == "" }; next }
+        error == "" && low ~ /^(error|failed|problem|rpm:)/ { error = warning bare(line); below = 1; details = "" }
         END {
-            if (!n && error != "") found[++n] = error
-            if (!n && vague != "") found[++n] = vague
+            if (!n && error != "") found[++n] = bare(error details)
+            if (!n && vague != "") found[++n] = bare(vague details)
             for (i = 1; i <= n; i++) printf "%s%s", (i > 1 ? "; " : ""), found[i]
             if (n) print ""
         }'
@@ -154,5 +156,5 @@ failed_scripts() { # files
         line ~ /^error: command failed to execute correctly/ { if (at != "") add(at, kind, "") }
         match(line, /warning given when extracting .*(unlink|create|space|[Rr]ead-only).*/) {
             add(at, "unpacking", substr(line, RSTART + 30, 150)) }
-        { last = line; gsub(/[\t]/, " ", last); last = substr(last, 1, 120) }'
+        { last = line; gsub(/[\t]/, " ", last); if (length(last) > 240) last = substr(last, 1, 100) " ... " substr(last, length(last) - 134) }'
 }

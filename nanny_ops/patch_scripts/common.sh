@@ -39,17 +39,40 @@ awk_text='function text(value,    i, c, out) {
 }
 '
 
-# Print a note for each line of tab-separated values. Arguments: the kind, then the name of each column.
+# Print a note for each line of tab-separated values. Arguments: the kind, then the name of each column; a name that ends
+# in ":" is that of a flag, which is true, false or else null.
 notes() {
     kind=$1
     shift
     awk -F '\t' -v kind="$kind" -v keys="$*" "$awk_text"'BEGIN { count = split(keys, key, " ") }
     {
         printf "nanny-note {\"kind\":%s", text(kind)
-        for (i = 1; i <= count; i++) printf ",%s:%s", text(key[i]), text(substr($i, 1, 2000))
+        for (i = 1; i <= count; i++) {
+            name = key[i]
+            value = !sub(/:$/, "", name) ? text(substr($i, 1, 2000)) : $i ~ /^(true|false)$/ ? $i : "null"
+            printf ",%s:%s", text(name), value
+        }
         print "}"
     }'
 }
+
+# Print a note for each update that is not installed. Input: name, old version, new version, why, security.
+notes_left() {
+    notes left name old_version version why security:
+}
+# Print that the plan is empty, without hiding the updates in $work/left.
+no_changes() {
+    awk -F '\t' '$3 != "" { all++; fixes += $5 == "true" }
+        END { print all ? "No package changes. Updates left: " all ", security updates among them: " fixes "." : "Nothing to upgrade." }' "$work/left"
+}
+
+# awk: whether a name matches an exclusion, in which * stands for any text and ? for one character.
+awk_matches='function matches(name, pattern) {
+    if (pattern !~ /[*?]/ || pattern ~ /[^A-Za-z0-9_.+:@*?=-]/) return name "" == pattern ""
+    gsub(/[.+]/, "[&]", pattern); gsub(/[*]+/, ".*", pattern); gsub(/[?]/, ".", pattern)
+    return name ~ ("^" pattern "$")
+}
+'
 
 # Print a note. Arguments: the kind, then keys and values in turn; if a key ends in ":", its value is JSON.
 note() {
@@ -100,16 +123,20 @@ fail() { # exit code, message
 names() { # option, value: one valid package name a line
     list=$(printf '%s\n' "$2" | tr ',' '\n' | tr ' ' '\n' | sed '/^$/d')
     [ -n "$list" ] || fail 2 "$1 contains no package name."
-    wrong=$(printf '%s\n' "$list" | grep -v -x -e "$name_pattern")
+    valid=$name_pattern
+    # A hold of the whole fleet may name the packages of any other system.
+    [ "$1" != --exclude ] || valid='[A-Za-z0-9_*?][A-Za-z0-9_.+:@*?-]*'
+    wrong=$(printf '%s\n' "$list" | grep -v -x -e "$valid")
     [ -z "$wrong" ] || fail 2 "$1: '$(printf '%s' "$wrong" | head -n 1)' is not a package name."
     printf '%s\n' "$list"
 }
 
-# The options. "exclude" and "only" hold one name per line.
+# The options. "exclude" and "only" hold one name per line; those of "exclude" may be patterns.
 dry_run=false exclude='' only='' only_given=false security_only=false
 dist_upgrade=false autoremove=false conffiles=keep lock_timeout=300 repair=false
 
 options() { # the script's own arguments
+    use_proxy # before --verbose takes effect: a proxy's URL may contain a password
     while [ $# -gt 0 ]; do
         case $1 in
             --*=*) option=${1%%=*} value=${1#*=} ;;
@@ -218,6 +245,15 @@ blocked() {
 in_container() {
     space=$(readlink "$root/proc/self/ns/pid" 2>/dev/null)
     case $space in '' | 'pid:[4026531836]') [ -n "${container:-}" ] || [ -e "$root/run/systemd/container" ] ;; esac
+}
+
+# Print a reason for a reboot if a file of a microcode package is newer than the boot: the kernel loads microcode only
+# then, and the packages ask for no reboot.
+new_microcode() { # format of stat for the time of installation, file
+    booted=$(sed -n 's/^btime //p' "$root/proc/stat" 2>/dev/null)
+    if [ -e "$2" ] && [ -n "$booted" ] && [ "$(stat -c "$1" "$2")" -gt "$booted" ]; then
+        basename "${2%.*} was installed after the last boot"
+    fi
 }
 
 # Print the services that still run replaced files, by unit name or else process name.

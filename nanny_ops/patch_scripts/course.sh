@@ -26,7 +26,7 @@ begin() { # supported distributions; checks the requirements and creates a priva
     said=$work/said
     printf '%s\n' "$exclude" | sed '/^$/d' >"$work/exclude"
     printf '%s\n' "$only" | sed '/^$/d' >"$work/only"
-    for list in left modified locked skipped removals plan missed unfetched without scripts; do : >"$work/$list"; done
+    for list in left modified locked skipped removals plan missed unfetched without along scripts; do : >"$work/$list"; done
     beside >"$work/beside-before"
 }
 
@@ -110,8 +110,16 @@ print_list() { # a list, one readable line each
     awk -F '\t' '{ print ($2 == "" ? "new " : ($3 == "" ? "remove " : "upgrade ")) $1 " " $2 ($2 != "" && $3 != "" ? " -> " : "") $3 ($4 != "" ? " (" $4 ")" : "") }' "$1"
 }
 
-report_left() { # list of name, old version, new version, why
-    notes left name old_version version why <"$1"
+# Print the lines of stdin whose first column matches an entry of a file, with or without its architecture; with "not",
+# the other lines.
+matching() { # file, "not" or nothing
+    awk -F '\t' -v not="${2:-}" "$awk_matches"'FILENAME == ARGV[1] { entries[$1] = 1; next }
+        { bare = $1; sub(/\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", bare); found = 0
+          for (entry in entries) if (matches($1, entry) || matches(bare, entry)) found = 1 }
+        found == (not == "")' "$1" -
+}
+is_excluded() { # name
+    [ -s "$work/exclude" ] && [ -n "$(echo "$1" | matching "$work/exclude")" ]
 }
 
 # The difference between two lists of installed packages (name, version; sorted), as name, old, new.
@@ -128,15 +136,21 @@ differences() {
         }' "$1" "$2" | sort
 }
 
-# List available upgrades ($work/available: name, old, new) that were requested but are not planned, with the reason from
-# why_left.
+# List the available upgrades ($work/available: name, old, new, repository, security) that are not planned, also where an
+# older version is, as name, old, new, why, security. The reason is that of why_left, or the selection of this run.
 leave() {
-    awk -F '\t' 'FILENAME == ARGV[1] { planned[$1] = 1; next } !($1 in planned) && !seen[$1]++' "$work/plan" "$work/available" |
-        awk -F '\t' -v OFS='\t' '{ print $1, ($2 == "" ? "-" : $2), $3 }' | while IFS="$tab" read -r name old new; do
-            if $only_given; then grep -q -x -F -e "$name" "$work/only" || continue; fi
+    awk -F '\t' -v OFS='|' 'FILENAME == ARGV[1] { planned[$1, $3] = 1; next }
+        !(($1, $3) in planned) && !(($1, "") in planned) && !seen[$1]++ { print $1, $2, $3, $5 }' "$work/plan" "$work/available" |
+        while IFS='|' read -r name old new security; do
             why=$(why_left "$name")
-            if $security_only && [ "$why" = kept_back ]; then continue; fi
-            printf '%s\t%s\t%s\t%s\n' "$name" "${old#-}" "$new" "$why"
+            if [ "$why" != kept_back ]; then
+                :
+            elif $only_given && ! grep -q -x -F -e "$name" "$work/only"; then
+                why=not_selected
+            elif $security_only && [ "$security" != true ]; then
+                if [ "$security" = false ]; then why=not_security; else why=security_unknown; fi
+            fi
+            printf '%s\t%s\t%s\t%s\t%s\n' "$name" "$old" "$new" "$why" "$security"
         done >"$work/left"
     while read -r name; do
         cut -f 1 "$work/plan" "$work/left" | grep -q -x -F -e "$name" || printf '%s\t\t\tnot_upgradable\n' "$name" >>"$work/left"
@@ -146,8 +160,7 @@ leave() {
 # Add $work/removals to the plan. Packages to remove are not upgraded first; excluded and held ones are not removed.
 plan_removals() {
     cat "$work/exclude" "$work/locked" >"$work/staying"
-    awk -F '\t' 'FILENAME == ARGV[1] { stays[$1] = 1; next } !($1 in stays)' "$work/staying" "$work/removals" >"$work/both" &&
-        mv "$work/both" "$work/removals"
+    matching "$work/staying" not <"$work/removals" >"$work/both" && mv "$work/both" "$work/removals"
     awk -F '\t' 'FILENAME == ARGV[1] { goes[$1] = 1; next } !($1 in goes)' "$work/removals" "$work/plan" |
         cat - "$work/removals" >"$work/both" && mv "$work/both" "$work/plan"
 }
@@ -182,7 +195,9 @@ reboot_notes() {
         grep -v -i -E '^(kernel|linux|microcode|ucode|amd-ucode|intel-ucode)' "$work/reasons" >"$work/why"
         if [ ! -s "$work/why" ] && [ "$required" = true ]; then required=false; fi
     else
-        cat "$work/reasons" >"$work/why"
+        for image in "$root"/boot/*-ucode.img; do new_microcode %Z "$image"; done >"$work/why"
+        [ ! -s "$work/why" ] || required=true
+        cat "$work/reasons" >>"$work/why"
         running=$(uname -r) newest=$(newest_kernel)
         if [ -n "$newest" ]; then
             note kernel running "$running" newest "$newest"
@@ -257,7 +272,7 @@ carry_out() { # arguments for perform
         remains=$(half_done)
         [ -z "$remains" ] || note interrupted what "$remains" repaired: false
     fi
-    report_left "$work/left"
+    notes_left <"$work/left"
     tool_says=null
     : >"$work/reasons"
     mv "$said" "$work/performed" 2>/dev/null
@@ -280,7 +295,7 @@ carry_out() { # arguments for perform
     elif [ -n "$partly" ]; then
         finish 4 "done, but $partly"
     else
-        [ -s "$work/done" ] || echo "Nothing to upgrade."
+        [ -s "$work/done" ] || no_changes
         finish 0 ''
     fi
 }
@@ -299,7 +314,7 @@ compare() {
     differences "$work/before" "$work/after" | awk -F '\t' '
         FILENAME == ARGV[1] { rest[$1] = $4 "\t" $5 "\t" $6; next } { print $0 "\t" rest[$1] }' "$work/plan" - >"$work/done"
     awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { did[$1 FS $3] = 1; next } FILENAME == ARGV[2] { why[$1] = $3 == "" ? "not_fetched" : $3; next }
-        !(($1 FS $3) in did) { print $1, $2, $3, ($1 in why ? why[$1] : "not_upgradable") }
+        !(($1 FS $3) in did) { print $1, $2, $3, ($1 in why ? why[$1] : "not_upgradable"), $5 }
     ' "$work/done" "$work/unfetched" "$work/plan" >"$work/undone"
     cat "$work/undone" >>"$work/left"
     undone=$(awk -F '\t' -v ORS=' ' '$4 == "not_upgradable" { print $1 }' "$work/undone")

@@ -9,11 +9,12 @@
 # call; the administrator's version locks are kept and respected. rpm always replaces a configuration file that is not
 # marked noreplace, and saves the old one as *.rpmsave.
 self=dnf.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*'
 manager=dnf program=dnf
 family='Fedora, and RHEL, CentOS, AlmaLinux, Rocky and Oracle Linux from version 8 on'
 lock_words='another copy is running|waiting for process with pid|failed to obtain .*lock'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
@@ -41,12 +42,14 @@ export COLUMNS
 
 dnf_() { # dnf with the common options; the private folders of a dry run are in $private
     # shellcheck disable=SC2086 # options without blanks, as dnf itself splits them
-    set -- dnf -y $private --nobest '--setopt=*.skip_if_unavailable=True' $exclusions "$@"
+    set -- dnf -y $private --nobest "--setopt=*.skip_if_unavailable=$skip" $disabled $exclusions "$@"
     $five || set -- "$@" --setopt=exit_on_lock=True
     unlocked "$@"
 }
-exclusions=''
-for name in $exclude; do exclusions="$exclusions --exclude=$name"; done
+# dnf5 does not say which repository it skips, so it must skip none by itself; those that fail are in $disabled.
+if $five; then skip=False unfiltered='--setopt=disable_excludes=*'; else skip=True unfiltered=--disableexcludes=all; fi
+disabled=''
+exclude_by_option
 
 # dnf's cached indexes may be of any age, so they are always refreshed once.
 private=''
@@ -61,45 +64,63 @@ check_interrupted
 
 # --- available updates -------------------------------------------------------------------------------------------------
 
-dnf_ --refresh makecache
-code=$?
-sed -n "s/.*[Ff]ailed to download metadata for repo '\([^']*\)'.*/\1/p; s/.*[Ff]ailed to download metadata .* for repository \"\([^\"]*\)\".*/\1/p
-    s/^Ignoring repositories: *//p" "$said" "$said.errors" | tr ', ' '\n' | sed '/^$/d' | sort -u >"$work/missed"
-while read -r repository; do # each error is above or below the line that names the repository
-    why=$(awk -v name="$repository" '/^Errors during downloading metadata for repository/ { own = index($0, "\047" name "\047") }
-        /^(Error: )?Failed to download metadata/ { own = 0; if (index($0, "\047" name "\047") || index($0, "\"" name "\"")) { printf "%s", above; print; getline; print } }
-        / \| / { above = "" } /^>>> / { above = above $0 "\n" } # the format of dnf5
-        own' "$said.errors" "$said" | cause)
-    printf '%s\t%s\n' "$repository" "$why"
-done <"$work/missed" >"$work/missed-why"
-if [ "$code" -ne 0 ]; then fail 100 "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."; fi
-# Query without exclusions and locks, so that the packages they hold back can be reported.
-format='%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\t%{repoid}\t%{downloadsize}'
+refresh() { # options; a repository that failed is also recognized by dnf5's words
+    dnf_ "$@" --refresh makecache && ! grep -q -E '^>>> (Usable URL not found|No more mirrors)' "$said" "$said.errors"
+}
+list_repositories() { # the cause of an earlier failure, if any
+    dnf_ -q repolist --enabled || grep -q -i 'No match' "$said" "$said.errors" ||
+        fail_refresh "the package indexes could not be refreshed${1:-$(describe_cause "$said.errors" "$said")}."
+    awk '/^[^ ]/ && !/^repo id / { print $1 }' "$said" >"$work/repositories"
+}
+# Both functions write the repositories that failed to $work/missed-why, each with its reason.
+refresh_4() {
+    refresh
+    code=$?
+    sed -n "s/.*[Ff]ailed to download metadata for repo '\([^']*\)'.*/\1/p; s/^Ignoring repositories: *//p" "$said" "$said.errors" |
+        tr ', ' '\n' | sed '/^$/d' | sort -u | while read -r repository; do
+        why=$(awk -v name="$repository" '/^Errors during downloading metadata for repository/ { own = index($0, "\047" name "\047") }
+            /^(Error: )?Failed to download metadata/ { own = 0; if (index($0, "\047" name "\047")) { print; getline; print } }
+            own' "$said.errors" "$said" | cause)
+        printf '%s\t%s\n' "$repository" "$why"
+    done >"$work/missed-why"
+    [ "$code" -eq 0 ] || fail_refresh "the package indexes could not be refreshed$(describe_cause "$said.errors" "$said")."
+    list_repositories ''
+}
+refresh_5() { # one at a time after a failure: the errors of all repositories are mixed, and only the first is named
+    : >"$work/missed-why"
+    if refresh; then list_repositories '' && return; fi
+    list_repositories "$(describe_cause "$said.errors" "$said")"
+    while read -r repository; do
+        refresh "--repo=$repository" || printf '%s\t%s\n' "$repository" "$(cause "$said.errors" "$said")" >>"$work/missed-why"
+    done <"$work/repositories"
+    disabled=$(cut -f 1 "$work/missed-why" | sed 's/^/--disablerepo=/')
+}
+if $five; then refresh_5; else refresh_4; fi
+report_missed "$work/missed-why"
+if [ "$(wc -l <"$work/repositories")" -le "$(wc -l <"$work/missed-why")" ]; then
+    [ -n "$incomplete" ] || fail 100 "no package repository is enabled, so available updates are unknown."
+    fail_refresh "no repository could be refreshed: $incomplete."
+fi
+
+# Query without exclusions and locks, so that the packages they hold back can be reported. dnf5 does not expand \t.
+format="%{name}$tab%{arch}$tab%{epoch}:%{version}-%{release}$tab%{repoid}$tab%{downloadsize}"
 if $five; then format="$format\\n"; fi
 wanted=$exclusions exclusions=''
-dnf_ -q --disableexcludes=all repoquery --upgrades --qf "$format" ||
+dnf_ -q "$unfiltered" repoquery --upgrades --latest-limit=1 --qf "$format" ||
     fail 100 "dnf cannot list updates$(describe_cause "$said.errors" "$said")."
-exclusions=$wanted
 grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
     sub(/^(0|\(none\)):/, "", version)
     print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5 }' | sort -u >"$work/offered"
-report_missed "$work/missed-why"
-if [ -n "$incomplete" ]; then
-    dnf_ -q repolist --enabled # a heading, and a line for each
-    if [ "$(($(grep -c '^[^ ]' "$said") - 1))" -le "$(wc -l <"$work/missed")" ]; then
-        fail 100 "no repository could be refreshed: $incomplete."
-    fi
-fi
 
 # Advisories: which packages have an uninstalled security advisory, and whether there are any at all.
 if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
-exclusions=''
 # shellcheck disable=SC2086 # two words
-if dnf_ -q $advisories --security; then packages_in "$said"; fi >"$work/security"
+dnf_ -q "$unfiltered" $advisories --security || fail 100 "dnf cannot list advisories$(describe_cause "$said.errors" "$said")."
+packages_in "$said" >"$work/security"
 has_security=true
 if [ ! -s "$work/security" ]; then # the list of all advisories is long, and needed only here
     # shellcheck disable=SC2086
-    if dnf_ -q $advisories --all; then packages_in "$said"; fi >"$work/advised"
+    if dnf_ -q "$unfiltered" $advisories --all; then packages_in "$said"; fi >"$work/advised"
     [ -s "$work/advised" ] || has_security=false
 fi
 exclusions=$wanted
@@ -113,10 +134,11 @@ fi
 plan() { # file, arguments
     into=$1
     shift
-    unlocked_plan "$@" || {
+    until unlocked_plan "$@"; do
+        stay_too && exclusions="$exclusions $(sed 's/^/--exclude=/' "$work/more")" && continue
         cat "$said" "$said.errors" >&2
         fail 100 "dnf cannot plan this upgrade$(describe_cause "$said.errors" "$said")."
-    }
+    done
     if $five; then table_5 "$said"; else rpm_table "$said"; fi >"$work/table"
     planned "$into"
 }
@@ -136,8 +158,7 @@ table_5() { # dnf5's table: one row a line, the size (as installed) has two word
 }
 
 read_installed
-awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 }
-' "$work/now" "$work/offered" >"$work/available"
+list_available
 
 verb=upgrade
 if $dist_upgrade; then verb=distro-sync; fi

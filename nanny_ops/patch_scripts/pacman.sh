@@ -11,11 +11,12 @@
 # repositories have only older versions. The databases are fetched into a temporary directory and installed only when
 # the upgrade starts: a system whose databases are newer than its packages is already partially upgraded.
 self=pacman.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*' # allows a colon: fleet-wide holds may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:@-]*'
 manager=pacman program=pacman
 family='Arch Linux, Manjaro, EndeavourOS and what else is like Arch'
 lock_words='unable to lock database'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
@@ -112,7 +113,7 @@ if ! fetch; then
         printf '%s\t%s\n' "$repository" "$(cause "$said.errors" "$said")" >>"$work/missed-why"
     done <"$work/repositories"
     if [ "$(comm -23 "$work/repositories" "$work/missed" | grep -c .)" -eq 0 ]; then
-        fail 100 "the package databases could not be refreshed$(describe_cause "$work/first-errors")."
+        fail_refresh "the package databases could not be refreshed$(describe_cause "$work/first-errors")."
     fi
     # An old database may name packages that can no longer be fetched, which would abort the whole upgrade.
     while read -r repository; do rm -f "$work/db/sync/$repository.db"; done <"$work/missed"
@@ -135,7 +136,6 @@ verb=-Su
 if $dist_upgrade; then verb=-Suu; fi
 ignored=$work/ignored
 cat "$work/exclude" >"$ignored"
-: >"$work/along"
 
 print_plan() {
     set -- $verb
@@ -187,7 +187,7 @@ if $autoremove; then
 fi
 
 why_left() { # name
-    if grep -q -x -F -e "$1" "$work/exclude"; then echo excluded; return; fi
+    if is_excluded "$1"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/modified"; then echo conffile; return; fi
     if grep -q -x -F -e "$1" "$work/locked"; then echo held; return; fi
     echo kept_back

@@ -128,14 +128,36 @@ read_installed() { # list the installed packages, and those that allow several v
         grep -v ' ' | sort -u >"$work/installonly"
 }
 
-# The requested ones among all available upgrades, as name and version.
+list_available() { # from $work/offered: name, version, repository
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1, old[$1], $2, $3 }' "$work/now" "$work/offered" |
+        flagged >"$work/available"
+}
+
+# Set $exclusions, the options of dnf and yum, which understand patterns. No file name matches such a word.
+exclude_by_option() {
+    exclusions=$(sed 's/^/--exclude=/' "$work/exclude")
+}
+
+# A distribution upgrade does nothing at all if an exclusion keeps another package from its new version. After such a
+# failure, list those packages in $work/more, so that they can stay as well; return whether there are new ones.
+stay_too() {
+    [ -s "$work/exclude" ] || [ -s "$work/modified" ] || return 1
+    sed -n 's/ from @System */ /; s/.* \([^ ]*\)-[^ -]*-[^ -]* does not belong to a distupgrade repository.*/\1/p
+        s/.* keep obsolete \([^ ]*\)-[^ -]*-[^ -]*$/\1/p' "$said" "$said.errors" | sed 's/-[0-9]*:.*//' | sort -u |
+        matching "$work/along" not >"$work/more"
+    [ -s "$work/more" ] && cat "$work/more" >>"$work/along"
+}
+
+# The requested ones among all available upgrades, as name and version. A new kernel has no old version in a plan, but
+# it is among the available upgrades; other new packages come with those that need them.
 choose() {
     awk -F '\t' -v only="$only_given" -v security="$security_only" '
         FILENAME == ARGV[1] { wanted[$1] = 1; next }
-        $3 == "" || ($2 == "" && !($1 in wanted)) { next }
+        FILENAME == ARGV[2] { upgrade[$1] = 1; next }
+        $3 == "" || ($2 == "" && !($1 in wanted) && !($1 in upgrade)) { next }
         only == "true" && !($1 in wanted) { next }
         security == "true" && $5 != "true" { next }
-        { print $1 "\t" $3 }' "$work/only" "$1"
+        { print $1 "\t" $3 }' "$work/only" "$work/available" "$1"
 }
 
 # Print why the named package is not in the plan: excluded by this call, changed by hand, locked by the administrator
@@ -143,7 +165,7 @@ choose() {
 why_left() {
     bare=$1
     case $bare in *.i?86 | *."$native") bare=${bare%.*} ;; esac
-    if grep -q -x -F -e "$1" -e "$bare" "$work/exclude"; then echo excluded; return; fi
+    if is_excluded "$1"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/modified"; then echo conffile; return; fi
     if ! grep -q -x -F -e "$1" -e "$bare" "$work/skipped"; then
         while read -r pattern; do

@@ -10,11 +10,12 @@
 # refused there. Sizes are rounded as yum reports them. rpm always replaces a configuration file that is not marked
 # noreplace, and saves the old one as *.rpmsave.
 self=yum.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*'
 manager=yum program=yum
 family='RHEL, CentOS, Oracle Linux, Scientific Linux and CloudLinux 7'
 lock_words='another app is currently holding the yum lock|existing lock .*another copy is running'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
@@ -36,8 +37,7 @@ if $dry_run; then
     cp -Rp "$root/var/lib/yum/yumdb" "$work/state" 2>/dev/null # why a package was installed, for --autoremove
     private="--setopt=cachedir=$work/cache --setopt=logfile=$work/log/yum.log --setopt=persistdir=$work/state"
 fi
-exclusions=''
-for name in $exclude; do exclusions="$exclusions --exclude=$name"; done
+exclude_by_option
 yum_() { # yum with the common options; the private folders of a dry run are in $private
     # shellcheck disable=SC2086 # options without blanks
     unlocked yum -y $private --setopt=exit_on_lock=1 '--setopt=*.skip_if_unavailable=1' --skip-broken $exclusions "$@"
@@ -69,7 +69,7 @@ exclusions=$wanted
 sed '1,/^Updated Packages/d' "$said" >"$work/updates"
 sed -n 's/^.*failure: .* from \([^ :]*\):.*/\1/p' "$said" "$said.errors" | sort -u >"$work/missed"
 if [ "$code" -ne 0 ] && ! grep -q -i 'No matching Packages to list' "$said.errors"; then
-    fail 100 "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
+    fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
 fi
 while read -r repository; do # a URL does not name its repository: it comes before the line that does, and again after it
     why=$(awk -v name="$repository" '/failure: .* from [^ :]*:/ { own = index($0, " from " name ":"); if (own) print text; text = ""; after = 1; next }
@@ -79,7 +79,7 @@ while read -r repository; do # a URL does not name its repository: it comes befo
 done <"$work/missed" >"$work/missed-why"
 report_missed "$work/missed-why"
 if [ -n "$incomplete" ] && [ "$(yum_ -q repolist enabled; grep -c '^[^ ]' "$said")" -le "$(($(wc -l <"$work/missed") + 1))" ]; then
-    fail 100 "no repository could be refreshed: $incomplete."
+    fail_refresh "no repository could be refreshed: $incomplete."
 fi
 
 read_installed
@@ -90,12 +90,10 @@ awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
             n = 0; name = word[1]; arch = name; sub(/.*\./, "", arch); sub(/^0:/, "", word[2])
             if (arch == native || arch == "noarch") sub(/\.[^.]*$/, "", name)
             print name, word[2], word[3], "" } } }' "$work/updates" >"$work/offered"
-awk -F '\t' 'FILENAME == ARGV[1] { old[$1] = $2; next } { print $1 "\t" old[$1] "\t" $2 }
-' "$work/now" "$work/offered" >"$work/available"
 
 exclusions=''
-if yum_ -q updateinfo list all; then packages_in "$said"; fi >"$work/advised"
-if yum_ -q updateinfo list security; then packages_in "$said"; fi >"$work/security"
+if yum_ -q --disableexcludes=all --disableplugin=versionlock updateinfo list all; then packages_in "$said"; fi >"$work/advised"
+if yum_ -q --disableexcludes=all --disableplugin=versionlock updateinfo list security; then packages_in "$said"; fi >"$work/security"
 exclusions=$wanted
 has_security=false
 if [ -s "$work/advised" ]; then has_security=true; fi
@@ -118,6 +116,7 @@ plan() { # file, arguments
     planned "$into"
 }
 
+list_available
 verb=update
 if $dist_upgrade; then verb='distribution-synchronization'; fi
 plan "$work/all" $verb

@@ -11,11 +11,12 @@
 # installed. rpm always replaces a configuration file that is not marked noreplace, and saves the old one as *.rpmsave.
 # A root managed by transactional-update is not changed.
 self=zypper.sh
-name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*' # allows a colon: fleet-wide holds may name other systems' packages
+name_pattern='[A-Za-z0-9_][A-Za-z0-9_.+:-]*'
 manager=zypper program=zypper
 family='openSUSE Leap, Tumbleweed and Slowroll, and SUSE Linux Enterprise'
 lock_words='system management is locked'
 . "${0%/*}/common.sh"
+. "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
@@ -35,12 +36,25 @@ if command -v transactional-update >/dev/null 2>&1 && [ "$(stat -f -c %T / 2>/de
     fail 3 "the root file system is managed by transactional-update; this script supports $family with a writable root."
 fi
 
-# A copy of the system's zypp.conf that names a locks file to which exclusions can be added.
-settings=$root/etc/zypp/zypp.conf
-if [ ! -r "$settings" ]; then settings=$root/usr/etc/zypp/zypp.conf; fi
+# Print the system's configuration. With ZYPP_CONF, libzypp reads no other file, so the drop-in files that it knows since
+# 17.38 are joined here in its order: zypp.conf, then the others by name; a file in /etc hides its namesake in /usr/etc.
+configuration() {
+    {
+        echo zypp.conf
+        for file in "$root"/usr/etc/zypp/zypp.conf.d/*.conf "$root"/etc/zypp/zypp.conf.d/*.conf; do echo "zypp.conf.d/${file##*/}"; done | sort -u
+    } | while read -r name; do
+        file=$root/etc/zypp/$name
+        [ -e "$file" ] || file=$root/usr/etc/zypp/$name
+        if [ -r "$file" ]; then echo '[main]' && cat "$file" && echo; fi
+    done
+}
+# A copy of it names a locks file to which exclusions can be added.
+configuration >"$work/system.conf"
+locks=$(sed -n 's/^[[:space:]]*locksfile\.path[[:space:]]*=[[:space:]]*//p' "$work/system.conf" | tail -n 1)
+locks=$root${locks:-/etc/zypp/locks}
 {
+    sed '/^[[:space:]]*locksfile\.path/d' "$work/system.conf"
     echo '[main]'
-    sed '/^[[:space:]]*\(\[main\]\|locksfile\.path\|history\.logfile\)/d' "$settings" 2>/dev/null
     echo "locksfile.path = $work/locks"
     if $dry_run; then echo "history.logfile = $work/log/history"; fi
 } >"$work/zypp.conf"
@@ -52,11 +66,11 @@ if $dry_run; then
 fi
 
 lock_out() { # print locks for the names on stdin, in the format of the locks file
-    sed 's/.*/\ntype: package\nmatch_type: exact\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
+    sed 's/.*/\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
 }
-if [ -r "$root/etc/zypp/locks" ]; then cat "$root/etc/zypp/locks"; fi >"$work/locks"
+if [ -r "$locks" ]; then cat "$locks"; fi >"$work/locks"
 lock_out <"$work/exclude" >>"$work/locks"
-sed -n 's/^solvable_name: *//p' "$root/etc/zypp/locks" >"$work/locked" 2>/dev/null
+sed -n 's/^solvable_name: *//p' "$locks" >"$work/locked" 2>/dev/null
 
 zypper_() {
     if $dry_run; then set -- --cache-dir "$work/cache" "$@"; fi
@@ -123,7 +137,7 @@ why_missed <"$work/missed" >"$work/missed-why"
 report_missed "$work/missed-why"
 if [ "$code" -ne 0 ]; then
     if grep -q -E 'Could not refresh the repositories|All services have been refreshed|No repositories' "$said" "$said.errors" || [ ! -s "$work/missed" ]; then
-        fail 100 "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
+        fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
     fi
 fi
 
@@ -145,7 +159,9 @@ fi
 # All packages with a newer version, including uninstallable ones.
 zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
 elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<update .*kind="package"/ {
-    print full(attribute("arch")), attribute("edition-old"), attribute("edition") }' | sort -u >"$work/available"
+        printf "%s%s\t%s\t%s\t", end, full(attribute("arch")), attribute("edition-old"), attribute("edition"); end = "\n" }
+    /^ *<source / && end != "" { printf "%s", attribute("alias") }
+    END { printf "%s", end }' >"$work/offered"
 
 # Which repositories publish patches at all.
 zypper_ --no-refresh patches
@@ -184,10 +200,11 @@ summary() {
 plan() { # file, command, arguments
     into=$1 command=$2
     shift 2
-    zypper_ --no-refresh "$command" --dry-run "$@" || {
+    until zypper_ --no-refresh "$command" --dry-run "$@"; do
+        stay_too && lock_out <"$work/more" >>"$work/locks" && continue
         cat "$said" "$said.errors" >&2
         fail 100 "zypper cannot plan this upgrade$(describe_cause "$said" "$said.errors")."
-    }
+    done
     summary >"$into"
 }
 
@@ -225,6 +242,7 @@ add_sizes() {
         "$work/sizes" "$work/plan" >"$work/both" && mv "$work/both" "$work/plan"
 }
 
+marked "$work/offered" >"$work/available"
 verb=update
 if $dist_upgrade || $rolling; then verb=dist-upgrade; fi
 # Repeat the default of zypp.conf explicitly: packages never change their vendor automatically.
@@ -246,12 +264,7 @@ if $full; then
     marked "$work/all" >"$work/plan"
 else
     marked "$work/all" >"$work/marked"
-    awk -F '\t' -v only="$only_given" -v security="$security_only" '
-        FILENAME == ARGV[1] { wanted[$1] = 1; next }
-        $2 == "" || $3 == "" { next }
-        only == "true" && !($1 in wanted) { next }
-        security == "true" && $5 != "true" { next }
-        { print $1 "\t" $3 }' "$work/only" "$work/marked" >"$work/chosen"
+    choose "$work/marked" >"$work/chosen"
     while IFS="$tab" read -r name version; do
         case $name in
             *.i?86) set -- "$@" "${name%.*}.${name##*.}=$version" ;;

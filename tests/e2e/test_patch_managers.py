@@ -240,6 +240,16 @@ def test_what_is_excluded_or_held_stays_and_holds_stay_too(make: Make, manager: 
 
 
 @EACH
+def test_patterns_hold_packages_that_are_installed_or_not_and_stop_no_other(make: Make, manager: Manager) -> None:
+    foreign = make(manager)
+    foreign.shell("rpm -e nanny-stuck")
+    said = foreign.patch("--dist-upgrade", "--exclude=nanny-t*,nanny-ne?")
+    assert (said.code, set(said.changes)) == (0, {"nanny-lib"}), said.stdout
+    assert said.left == {"nanny-tls": "excluded", "nanny-web": "kept_back"}
+    assert [one.security for one in said.notes.left] == ([True, False] if manager.security else [None, None])
+
+
+@EACH
 @pytest.mark.rows("F17")
 def test_only_and_security_only_choose_or_say_that_they_cannot(make: Make, manager: Manager) -> None:
     foreign = make(manager)
@@ -253,7 +263,8 @@ def test_only_and_security_only_choose_or_say_that_they_cannot(make: Make, manag
     assert (security.code, set(security.changes)) == (0, {"nanny-tls"}), security.stdout
     assert security.packages[0]["security"] is True
     assert (only.code, set(only.changes)) == (0, {"nanny-lib", "nanny-new", "nanny-web"}), only.stdout
-    assert only.left == {"nanny-none": "not_upgradable"}
+    assert security.left == dict.fromkeys(("nanny-lib", "nanny-stuck", "nanny-web"), "not_security")
+    assert only.left == {"nanny-none": "not_upgradable", "nanny-stuck": "not_selected"}
     foreign.shell("rm -rf /srv/rpm/repodata; createrepo_c -q /srv/rpm")
     unknown = foreign.patch("--dry-run", "--security-only")
     assert unknown.code == 2, unknown.stdout

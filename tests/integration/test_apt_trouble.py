@@ -117,7 +117,9 @@ def test_a_held_package_stays_and_is_told(debian: Debian) -> None:
     code, names, stdout, _ = debian.patch()
     assert (code, names) == (0, [name for name in ALL if name != "nanny-demo-tls"])
     assert read(stdout.encode()).left == [
-        RemainingPackage(name="nanny-demo-tls", old_version="3.0.1-1", version="3.0.1-1+deb12u1", why="held")
+        RemainingPackage(
+            name="nanny-demo-tls", old_version="3.0.1-1", version="3.0.1-1+deb12u1", why="held", security=True
+        )
     ]
     assert debian.shell("apt-mark showhold").stdout == b"nanny-demo-tls\n"
 
@@ -258,7 +260,10 @@ def test_a_service_on_replaced_files_is_named_and_exclusions_are_told(debian: De
     notes = read(stdout.encode())
     assert (code, names, notes.services, notes.reboot_required) == (0, [], ["nanny-zz"], False)
     assert [(one.name, one.why) for one in notes.left] == [
+        ("nanny-demo-conf", "not_selected"),
+        ("nanny-demo-lib", "not_selected"),
         ("nanny-demo-tls", "excluded"),
+        ("nanny-demo-web", "not_selected"),
         ("nanny-none", "not_upgradable"),
     ]
 

@@ -1,4 +1,4 @@
-"""A pretended system: recorded output of a manager, played back by a program of its name to the shipped script."""
+"""A pretended system: output of a manager, played back by a program of its name to the shipped script."""
 
 import json
 import os
@@ -10,20 +10,50 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.processes import TIME_LIMIT
 
+OPTIONS = Path(__file__).parents[2] / "golden/packages/options"
+#: How each program refuses an option that it does not have: its exit code, and its words.
+REFUSALS = {
+    "apk": (1, "ERROR: command line: unrecognized option '$option'"),
+    "dnf5": (2, r"Unknown argument \"$word\" for command \"dnf5\"."),
+    "needs-restarting": (2, "needs-restarting: error: no such option: $option"),
+    "rpm": (1, "rpm: $word: unknown option"),
+    "yum": (1, "Command line error: no such option: $option"),
+    "zypper": (2, "The flag $option is not known."),
+}
+_REFUSE = r"""for word in "$@"; do
+    option=${word%%%%=*}
+    case $option in -*) ;; *) continue ;; esac
+    while read -r command options; do
+        case " * $* " in *" $command "*) case " $options " in *" $option "*) continue 2 ;; esac ;; esac
+    done <"%(file)s"
+    echo "%(words)s" >&2
+    exit %(code)d
+done
+"""
 #: The program: of the files in the case, the first whose words are all among its own is what it says, and how it ends.
 PLAYER = r"""#!/bin/sh
 words=" ${0##*/} $* "
 echo "$*" >>"%(case)s/calls"
+%(refuse)s
 while read -r code file wanted; do
     for word in $wanted; do
         case $words in *" $word "*) ;; *) continue 2 ;; esac
     done
     [ "$file" = - ] || cat "%(recorded)s/$file"
+    [ ! -e "%(recorded)s/$file.stderr" ] || cat "%(recorded)s/$file.stderr" >&2
     exit "$code"
 done <"%(case)s/answers"
 echo "nothing is recorded for: $words" >&2
 exit 77
 """
+
+
+def refusing(program: str) -> str:
+    """Return shell text that refuses each option that the real program does not have, for its command or at all."""
+    if program not in REFUSALS:
+        return ""
+    code, words = REFUSALS[program]
+    return _REFUSE % {"file": OPTIONS / program, "words": words, "code": code}
 
 
 class System:
@@ -36,7 +66,7 @@ class System:
         shutil.copy(recorded / "os-release", self.root / "etc/os-release")
         shutil.copy(recorded / "answers", folder / "answers")
         for name in programs:
-            (self.bin / name).write_text(PLAYER % {"case": folder, "recorded": recorded})
+            (self.bin / name).write_text(PLAYER % {"case": folder, "recorded": recorded, "refuse": refusing(name)})
             (self.bin / name).chmod(0o755)
 
     def patch(self, shell: list[str], manager: str, *words: str) -> ProcessResult:

@@ -132,3 +132,20 @@ def test_what_apk_itself_goes_on_without_is_named(alpine):
     done = alpine.patch(["busybox", "ash"], "apk")
     assert {one["name"]: one["why"] for one in told(done)["notes"] if one["kind"] == "left"}["py3-pip"] == "failed"
     assert b"not installed: py3-pip (HTTP 404: Not Found)" in done.stderr
+
+
+def test_a_pattern_leaves_its_packages_and_is_not_overruled_by_available(alpine):
+    """With --available the real apk upgrades every package, whichever are named."""
+    said = told(alpine.patch(["busybox", "ash"], "apk", "--dry-run", "--dist-upgrade", "--exclude=py3-*"))
+    assert {one["name"]: one["why"] for one in said["notes"]}["py3-pip"] == "excluded"
+    assert "curl" in [one["name"] for one in said["packages"]]
+    assert "--available" not in [call for call in alpine.calls if "--simulate" in call][-1]
+
+
+def test_a_host_needs_a_reboot_for_microcode_that_came_after_its_boot(alpine):
+    (alpine.root / "boot").mkdir()
+    (alpine.root / "boot/intel-ucode.img").touch()
+    (alpine.root / "proc").mkdir()
+    (alpine.root / "proc/stat").write_text("btime 1000\n")
+    done = alpine.patch(["busybox", "ash"], "apk", "--dry-run")
+    assert b'"required":true,"why":["intel-ucode was installed after the last boot"]' in done.stdout

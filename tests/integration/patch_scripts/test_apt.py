@@ -30,12 +30,14 @@ simulate=false print=false command='' words=''
 while [ $# -gt 0 ]; do
     case $1 in
         -c)
-            cp "$2" "$S/conf"
-            cp "$(sed -n 's/^Dir::Etc::preferences "\(.*\)";/\1/p' "$2")" "$S/preferences"
+            pins=$(sed -n 's/^Dir::Etc::preferences "\(.*\)";/\1/p' "$2")
+            [ -z "$pins" ] || { cp "$2" "$S/conf" && cp "$pins" "$S/preferences"; }
             shift ;;
         -s) simulate=true ;;
         --print-uris) print=true ;;
-        -*) ;;
+        -q | -y | -o=* | --with-new-pkgs | --only-upgrade | --no-remove | --auto-remove | --reinstall) ;;
+        --fix-broken | --download-only) ;;
+        -*) echo "E: Command line option $1 is not understood in combination with the other options" >&2; exit 100 ;;
         *) if [ -z "$command" ]; then command=$1; else words="$words $1"; fi ;;
     esac
     shift
@@ -93,8 +95,9 @@ echo "lists='%(state)s/lists/'"
 _APT = """#!/bin/sh
 cat %(state)s/upgradable
 """
-#: Knows no package, so sizes are estimated.
+#: Knows no package, so sizes are estimated, and only the origin of a version tells whether it is a security update.
 _APT_CACHE = """#!/bin/sh
+case " $* " in *" policy "*) exec cat %(state)s/policy ;; esac
 exit 100
 """
 _DPKG = """#!/bin/sh
@@ -136,6 +139,7 @@ FILES = {
     "upgrade": UPGRADE,
     "auto": "libc6\n",
     "hold": "",
+    "policy": "",
     "uris": "'http://x/bash.deb' bash_5.2-2_amd64.deb 4711 SHA256:00\n",
     "upgradable": "",
     "lists/x_InRelease": "Suite: stable-security\n",
@@ -564,6 +568,27 @@ def test_a_host_is_told_of_the_kernel_that_the_next_start_takes(debian):
     assert (notes.reboot_required, notes.kernel_newest) == (True, "999.10.2-1-pve")
     debian.set("root/etc/kernel/proxmox-boot-pin", f"{running}\n")
     assert read(debian.run("--dry-run").stdout).reboot_required is False
+
+
+@pytest.mark.parametrize(
+    ("container", "booted", "required"), [(False, 999, True), (False, 1001, False), (True, 999, False)]
+)
+def test_a_host_needs_a_reboot_for_microcode_that_came_after_its_boot(debian, container, booted, required):
+    debian.link("pid:[4026532999]" if container else "pid:[4026531836]")
+    debian.set("status", f"{STATUS}intel-microcode\t3.1\t{OK}\n")
+    debian.set("dpkg/info/intel-microcode.list", "")
+    os.utime(debian.state / "dpkg/info/intel-microcode.list", (1000, 1000))
+    debian.set("root/proc/stat", f"cpu 1\nbtime {booted}\n")
+    notes = read(debian.run("--dry-run").stdout)
+    assert notes.reboot_required is required
+    assert notes.reboot_why == ["intel-microcode was installed after the last boot"] * required
+
+
+def test_without_the_list_of_versions_a_run_is_no_success(debian):
+    (debian.state / "policy").unlink()
+    done = debian.run("--dry-run")
+    assert (done.exit_code, len(names(done))) == (4, 4)
+    assert b"security updates may be missed" in done.stderr
 
 
 def test_services_on_replaced_files_are_named_by_their_unit(debian):

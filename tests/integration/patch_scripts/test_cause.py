@@ -172,3 +172,30 @@ def test_a_clock_that_has_lost_its_time_is_told_beside_a_certificate_that_is_not
     (tmp_path / "said").write_text("WARNING: updating and opening https://x: TLS: server certificate not trusted\n")
     (line,) = said(["dash"], f'PATH={tmp_path}:$PATH; describe_cause "$@"', str(tmp_path / "said"))
     assert "not trusted; the clock of this machine is set to 1970-01-01" in line
+
+
+@pytest.mark.parametrize(
+    ("output", "wanted"),
+    [
+        (
+            (
+                "WARNING: The repository tag for world dependency 'py3-pip@edge' does not exist\n"
+                "ERROR: Not committing changes due to missing repository tags. Use --force-broken-world to override.\n"
+            ),
+            "The repository tag for world dependency 'py3-pip@edge' does not exist",
+        ),
+        ("WARNING: the moon is full\nERROR: Giving up. Use --force-moon to override.\n", "the moon is full: Giving up"),
+        ("Error: Transaction test error:\n  the moon is full\nDone.\n", "Transaction test error: the moon is full"),
+        ("error: a hook said\n  one\n  the moon is full\n", "a hook said: one; the moon is full"),
+    ],
+)
+def test_the_cause_is_found_before_and_after_the_error(tmp_path, output, wanted):
+    (tmp_path / "said").write_text(output)
+    assert said(["dash"], 'cause "$@"', str(tmp_path / "said")) == [wanted]
+
+
+def test_a_long_line_keeps_the_cause_at_its_end(tmp_path):
+    (tmp_path / "said").write_text(f"Curl error (60) for https://a.example/{'x' * 900} [certificate has expired]\n")
+    (line,) = said(["dash"], 'cause "$@"', str(tmp_path / "said"))
+    assert line.startswith("Curl error (60)")
+    assert "[certificate has expired]" in line

@@ -1,11 +1,13 @@
-"""The dnf script on recorded words of dnf5, which no Debian suite has; dnf 4 is driven for real elsewhere."""
+"""The dnf script on output of dnf5, which no stable Debian has; dnf 4 is driven for real elsewhere."""
 
 import os
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.run import run
 from tests.integration.patch_scripts.replay import System, compare, told
+from tests.processes import TIME_LIMIT
 
 GOLDEN = Path(__file__).parents[2] / "golden/packages/dnf5-5.2"
 SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
@@ -56,12 +58,70 @@ def test_the_generation_before_dnf_is_told_so(fedora, release):
     assert b"this script supports Fedora" in done.stderr
 
 
-def test_a_repository_that_fails_is_told_with_its_reason(fedora):
-    answers = (fedora.case / "answers").read_text().replace("0 makecache", "0 ../causes/dnf5-5.2/401")
-    (fedora.case / "answers").write_text(answers)
-    done = fedora.patch(["dash"], "dnf", "--dry-run")
-    assert b'"not_refreshed","repository":"shop"}' in done.stdout
-    assert b"shop (Status code: 401 for https://repo.example.com/repodata/repomd.xml" in done.stderr
+@pytest.fixture
+def recorded(tmp_path):
+    system = System(tmp_path, GOLDEN.with_name("dnf5-5.4"), ("dnf5", "rpm"))
+    (system.bin / "dnf").symlink_to("dnf5")
+    return system
+
+
+def answer_first(system, *lines):
+    answers = system.case / "answers"
+    answers.write_text("".join(f"{line}\n" for line in lines) + answers.read_text())
+
+
+def outcome(done):
+    said = told(done)
+    left = {one["name"]: (one["why"], one["security"]) for one in said["notes"] if one["kind"] == "left"}
+    return said["code"], {one["name"]: one["security"] for one in said["packages"]}, left
+
+
+def test_the_stand_in_refuses_what_dnf5_refuses(recorded):
+    for words in (["--disableexcludes=all", "repoquery"], ["makecache", "--skip-unavailable"]):
+        done = run([str(recorded.bin / "dnf"), *words], timeout=TIME_LIMIT)
+        assert (done.exit_code, done.stderr[:16]) == (2, b"Unknown argument")
+
+
+def test_what_is_no_security_update_is_reported_as_left(recorded):
+    others = dict.fromkeys(("nanny-lib", "nanny-stuck", "nanny-web"), ("not_security", False))
+    assert outcome(recorded.patch(["dash"], "dnf", "--dry-run", "--security-only")) == (0, {"nanny-tls": True}, others)
+    (query,) = [call for call in recorded.calls if "repoquery" in call]
+    assert "%{name}\t%{arch}" in query, "dnf5 leaves a backslash and a t as they are"
+
+
+def test_a_security_update_of_the_kernel_is_chosen_although_it_replaces_nothing(recorded):
+    (recorded.case / "kernels").write_text("nanny-tls\n")
+    answer_first(recorded, f"0 {os.path.relpath(recorded.case / 'kernels', recorded.recorded)} rpm --whatprovides")
+    (kernel,) = told(recorded.patch(["dash"], "dnf", "--dry-run", "--security-only"))["packages"]
+    assert (kernel["name"], kernel["action"], kernel["security"]) == ("nanny-tls", "install", True)
+
+
+def test_an_exclusion_does_not_stop_distro_sync(recorded):
+    code, changes, left = outcome(recorded.patch(["dash"], "dnf", "--dry-run", "--dist-upgrade", "--exclude=nanny-li*"))
+    assert (code, changes) == (0, {"nanny-tls": True})
+    assert (left["nanny-lib"], left["nanny-web"]) == (("excluded", False), ("kept_back", False))
+
+
+def test_a_repository_that_fails_is_told_with_its_reason_and_the_others_are_listed(recorded):
+    answer_first(
+        recorded,
+        "1 makecache-dead-alone dnf --repo=dead makecache",
+        "0 makecache dnf --repo=lab makecache",
+        "1 makecache-dead dnf --setopt=*.skip_if_unavailable=False makecache",
+        "0 repositories-dead dnf repolist",
+    )
+    done = recorded.patch(["dash"], "dnf", "--dry-run")
+    assert (done.exit_code, len(told(done)["packages"])) == (4, 4)
+    assert b'"not_refreshed","repository":"dead"}' in done.stdout
+    assert b"dead (Curl error (7): Could not connect to server" in done.stderr
+    assert all("--disablerepo=dead" in call for call in recorded.calls if "--assumeno" in call)
+
+
+def test_without_any_repository_that_answers_nothing_is_called_up_to_date(recorded):
+    answer_first(recorded, "1 makecache-dead-alone dnf makecache")
+    done = recorded.patch(["dash"], "dnf", "--dry-run")
+    assert (done.exit_code, told(done)["packages"]) == (100, [])
+    assert b"no repository could be refreshed: lab (Curl error (7)" in done.stderr
 
 
 def test_a_package_that_cannot_be_fetched_keeps_no_other_named_one_away(fedora):

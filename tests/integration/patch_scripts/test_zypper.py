@@ -7,12 +7,13 @@ import pytest
 
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
-from tests.integration.patch_scripts.replay import told
+from tests.integration.patch_scripts.replay import refusing, told
 from tests.processes import TIME_LIMIT
 
 #: One package has an update. The first upgrade ends with the code in $HOME/code, after what is in $HOME/said.
 ZYPPER = r"""#!/bin/sh
 echo "$*" >>"$HOME/calls"
+cp "$ZYPP_CONF" "$(sed -n 's/^locksfile.path = //p' "$ZYPP_CONF")" "$HOME"
 old='edition="1.1-1" edition-old="1.0-1" arch="noarch"'
 case " $* " in
     *" list-updates "*) echo "<update name=\"shop-web\" kind=\"package\" $old>" ;;
@@ -39,7 +40,7 @@ def upgrade(home: Path, code: int, said: str = "") -> ProcessResult:
     (home / "code").write_text(str(code))
     (home / "said").write_text(said)
     for name, text in (("zypper", ZYPPER), ("rpm", RPM)):
-        (home / "bin" / name).write_text(text)
+        (home / "bin" / name).write_text(text.replace("\n", "\n" + refusing(name), 1))
         (home / "bin" / name).chmod(0o755)
     (home / "zypper.sh").write_bytes(assembled("zypper.sh"))
     environment = {"PATH": f"{home}/bin:/usr/bin:/bin", "HOME": str(home), "NANNY_ROOT": str(home / "root")}
@@ -89,3 +90,21 @@ def test_what_was_not_done_is_a_failure(tmp_path: Path, code: int, reason: str) 
     )
     assert (done.exit_code, json.loads(done.stdout.splitlines()[-1])) == (100, [])
     assert reason in done.stderr.decode().splitlines()[-1]
+
+
+def test_drop_in_files_and_the_own_locks_of_the_system_stay_in_force(tmp_path: Path) -> None:
+    for name, text in {
+        "usr/etc/zypp/zypp.conf": "[main]\nfirst = 1",
+        "usr/etc/zypp/zypp.conf.d/20-hidden.conf": "[main]\nhidden = 1\n",
+        "usr/etc/zypp/zypp.conf.d/30-vendor.conf": "[main]\nthird = 1\n[env]\nfourth = 1\n",
+        "etc/zypp/zypp.conf.d/10-own.conf": "[main]\nsecond = 1\nlocksfile.path = /etc/own-locks\n",
+        "etc/zypp/zypp.conf.d/20-hidden.conf": "",
+        "etc/own-locks": "solvable_name: shop-db\n",
+    }.items():
+        (tmp_path / "root" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "root" / name).write_text(text)
+    assert upgrade(tmp_path, 0).exit_code == 0
+    lines = [line.partition(" = ")[0] for line in (tmp_path / "zypp.conf").read_text().splitlines() if line]
+    assert [line for line in lines if "[" not in line] == ["first", "second", "third", "fourth", "locksfile.path"]
+    assert lines[-2] == "[main]"
+    assert "shop-db" in (tmp_path / "locks").read_text()

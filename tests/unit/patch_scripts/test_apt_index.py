@@ -93,3 +93,14 @@ def test_the_clock_and_every_change_are_told_before_what_else_was_said(awk: Path
     )
     assert "check the clock of this machine" in found["b"]
     assert found["c"].startswith("its index has expired")
+
+
+def test_a_reason_of_many_long_lines_keeps_its_end(awk: Path, tmp_path: Path) -> None:
+    (tmp_path / "repositories").write_text(f"{SITE}/dists/a/\tx_a_\n")
+    (tmp_path / "update").write_text(
+        f"Err:1 {SITE} a InRelease\n  Sub-process /usr/bin/sqv returned an error code (1): Signing key on {'F' * 400}\n"
+        "    because: Policy rejected non-revocation signature\n    because: SHA1 is not considered secure\n"
+    )
+    reason, _ = unrefreshed(awk, tmp_path)[f"{SITE} a"]
+    assert reason.startswith("Sub-process /usr/bin/sqv")
+    assert reason.endswith("because: SHA1 is not considered secure")

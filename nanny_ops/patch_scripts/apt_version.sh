@@ -1,0 +1,69 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Find out which versions contain a security fix. The origin of the newest version does not tell: a version from
+# -updates or a point release also contains the fixes of the older ones.
+
+# Write $work/versions, a line for each version that is newer than the installed one: name, installed version, version,
+# security, and "pinned" for the newest one that only the administrator's preferences keep away. Suites that have a
+# lower priority as a whole, such as backports, offer no updates; the security suite of this release always does.
+read_versions() {
+    # shellcheck disable=SC2046 # names hold no blanks
+    { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors" ||
+        partly="${partly:+$partly; }apt-cache cannot list versions, so security updates may be missed$(describe_cause "$work/errors")"
+    awk -v OFS='\t' -v classified="$has_security" -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" '
+        function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+        function of_this_release(line,    i, codename, count) {
+            count = split(codenames, codename, " ")
+            for (i = 1; i <= count; i++) if (index(line, "n=" codename[i])) return 1
+            return !count
+        }
+        function close_package(    i, fixed, flag, kept) {
+            for (i = 1; i < chosen && !kept; i++) if (own_fix[i] || (weight[i] >= 500 && weight[i] >= weight[chosen])) kept = i
+            for (i = installed - 1; i > 0; i--) {
+                fixed = fixed || fix[i]
+                flag = fixed ? "true" : classified == "true" && official[i] ? "false" : ""
+                print name, version[installed], version[i], flag, (i == kept ? "pinned" : "")
+            }
+            n = installed = chosen = 0
+        }
+        /^Package files:/ { files = 1; next }
+        files && /^ *-?[0-9]+ / { file = source(); next }
+        files && $1 == "release" { about[file] = "," substr($0, index($0, "release") + 8) ","; next }
+        /^[^ ]/ { close_package(); files = 0; name = $1; sub(/:$/, "", name); next }
+        files { next }
+        $1 == "Candidate:" { candidate = $2; next }
+        /^( \*\*\*|    ) [^ ]/ {
+            version[++n] = ($1 == "***" ? $2 : $1) ""; fix[n] = own_fix[n] = official[n] = weight[n] = 0
+            if ($1 == "***") installed = n
+            if (version[n] == candidate "" && (!chosen || $1 == "***")) chosen = n
+            next
+        }
+        n && /^ +-?[0-9]+ / {
+            line = about[source()]
+            if (tolower(line) ~ /,[anl]=[^,]*-security,/) { fix[n] = 1; if (of_this_release(line)) own_fix[n] = 1 }
+            if (line ~ /,o=(Debian|Ubuntu|Devuan|Raspbian)( Backports)?,/) official[n] = 1
+            if ($1 + 0 > weight[n]) weight[n] = $1 + 0
+        }
+        END { close_package() }' "$work/policy" | awk -F '\t' '$2 "" != $3 ""' >"$work/versions"
+}
+policy() { # packages; without any, the repositories
+    apt-cache -c "$work/plain.conf" -o="$every_phase" policy "$@" </dev/null
+}
+every_phase=APT::Get::Always-Include-Phased-Updates=true
+
+# awk: whether a version is a security update: "true"; "false" if the distribution's security suite is configured and
+# has no fix up to that version; empty if unknown, as for a third-party repository or without a security suite. "from"
+# is the origin that apt prints, which is all there is for a new package. The first file must be $work/versions.
+# shellcheck disable=SC2016 # these are awk's
+awk_security='FILENAME == ARGV[1] { rated[$1, $3] = $4; next }
+function security(name, version, from) {
+    if (rated[name, version] == "true" || tolower(from) ~ /(^|, )debian-security:|[a-z0-9]-security( |,|$)/) return "true"
+    return classified == "true" && from ~ /(^|, )(Debian|Ubuntu|Devuan|Raspbian)( Backports)?:/ ? "false" : rated[name, version]
+}
+'
+security_known() {
+    if [ -n "$(find "$lists" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then
+        echo true
+    else
+        echo false
+    fi
+}

@@ -1,0 +1,109 @@
+"""Security fixes, holds and pins with the real apt: what is installed, and what is reported as left."""
+
+import pytest
+
+from nanny_ops.lab.deb import Deb
+from tests.integration.apt_vendor import install, publish
+from tests.integration.debian_root import Root, root
+
+__all__ = ["root"]
+
+pytestmark = pytest.mark.lxc
+
+MAIN = "Origin: Debian\nLabel: Debian\nSuite: stable\nCodename: {0}\n"
+SECURITY = "Origin: Debian\nLabel: Debian-Security\nSuite: stable-security\nCodename: {0}-security\n"
+BACKPORTS = "Origin: Debian Backports\nSuite: stable-backports\nCodename: {0}-backports\nNotAutomatic: yes\n"
+
+
+def offer(root: Root, **suites: list[Deb]) -> None:
+    """Replace the lab's repository by these."""
+    (root.path / "etc/apt/sources.list.d/nanny-demo.list").unlink(missing_ok=True)
+    codename = root.run(". /etc/os-release; echo $VERSION_CODENAME").stdout.decode().strip()
+    for name, debs in suites.items():
+        head = {"main": MAIN, "security": SECURITY, "backports": BACKPORTS}[name]
+        publish(root, name, debs, head.format(codename))
+
+
+def patch(root: Root, *words: str) -> tuple[int | None, list[str], dict[str, tuple[str, str, bool | None]]]:
+    code, names, notes = root.patch(*words)
+    assert len({one.name for one in notes.left}) == len(notes.left)
+    return code, names, {one.name: (one.version, one.why, one.security) for one in notes.left}
+
+
+def test_a_fix_below_a_newer_version_is_a_security_update(root: Root) -> None:
+    install(root, Deb("tls", "1.9"), Deb("web", "1"), Deb("fixed", "1.1"))
+    offer(
+        root,
+        security=[Deb("tls", "1.10"), Deb("fixed", "1.1")],
+        main=[Deb(name, "2") for name in ("tls", "web", "fixed")],
+    )
+    others = {"fixed": ("2", "not_selected", False), "tls": ("2", "not_selected", True)}
+    assert patch(root, "--dry-run", "--only=web") == (0, ["web"], others)
+    others = dict.fromkeys(("fixed", "web"), ("2", "not_security", False))
+    assert patch(root, "--security-only") == (0, ["tls"], others)
+    assert root.version("tls") == "2"
+
+
+def test_each_fix_that_stays_away_is_reported_with_its_reason(root: Root) -> None:
+    names = ("held", "pinned", "capped", "stuck", "barred")
+    install(root, *(Deb(name, "1") for name in (*names, "plain", "ported")))
+    fixes = [Deb(name, "3", depends="nowhere" if name == "stuck" else "") for name in names]
+    offer(root, security=fixes, main=[Deb("capped", "2"), Deb("plain", "2")], backports=[Deb("ported", "2")])
+    root.run("apt-mark hold held")
+    pins = (("pinned", "1"), ("plain", "1"), ("capped", "2"))
+    root.write(
+        "/etc/apt/preferences.d/own",
+        "".join(f"Package: {a}\nPin: version {b}\nPin-Priority: 1001\n\n" for a, b in pins),
+    )
+    left = {
+        "held": ("3", "held", True),
+        "pinned": ("3", "pinned", True),
+        "capped": ("3", "pinned", True),
+        "stuck": ("3", "kept_back", True),
+        "barred": ("3", "excluded", True),
+        "plain": ("2", "pinned", False),
+    }
+    assert patch(root, "--dry-run", "--security-only", "--exclude=barred") == (0, [], left)
+    assert patch(root, "--exclude=barred") == (0, ["capped"], left)
+
+
+def test_a_default_release_that_keeps_the_security_suite_away_is_reported(root: Root) -> None:
+    install(root, Deb("tls", "1"))
+    offer(root, main=[Deb("tls", "1")], security=[Deb("tls", "2")])
+    root.write("/etc/apt/apt.conf.d/release", 'APT::Default-Release "stable";\n')
+    assert patch(root, "--dry-run") == (0, [], {"tls": ("2", "pinned", True)})
+
+
+@pytest.mark.parametrize(
+    "words",
+    [["--exclude=image-31"], ["--exclude=image-??,NetworkManager,py_3@edge", "--dist-upgrade", "--autoremove"]],
+    ids=["name", "pattern"],
+)
+def test_a_hold_on_a_new_kernel_leaves_it_and_what_needs_it(root: Root, words: list[str]) -> None:
+    install(root, Deb("image-30", "30"), Deb("image-generic", "30", depends="image-30"), Deb("tls", "1"))
+    offer(root, security=[Deb("image-31", "31"), Deb("image-generic", "31", depends="image-31"), Deb("tls", "2")])
+    left = {"image-31": ("31", "excluded", True), "image-generic": ("31", "kept_back", True)}
+    assert patch(root, "--dry-run", *words) == (0, ["tls"], left)
+    assert patch(root, *words) == (0, ["tls"], left)
+    assert patch(root, "--dry-run", "--exclude=*") == (0, [], {**left, "image-generic": ("31", "excluded", True)})
+
+
+def test_a_hold_costs_no_package_and_does_not_stop_a_proxmox_node(root: Root) -> None:
+    install(root, Deb("lib", "1"), Deb("pve-manager", "1", depends="lib (= 1)"), Deb("tls", "1"))
+    users = [Deb(f"user{number}", "1", depends="lib") for number in range(9)]
+    install(root, *users)
+    newer = [Deb(user.name, "2", depends="lib (>= 2)") for user in users]
+    manager = Deb("pve-manager", "2", depends="lib (= 2), new-kernel")
+    offer(root, main=[Deb("lib", "2"), manager, Deb("new-kernel", "1"), Deb("tls", "2"), *newer])
+    code, names, left = patch(root, "--exclude=new-*")
+    assert (code, names, left["pve-manager"][1]) == (0, ["tls"], "kept_back"), root.said
+
+
+def test_the_proxy_of_the_target_is_used_and_named(root: Root) -> None:
+    root.write("/etc/apt/sources.list.d/nanny-demo.list", "deb [trusted=yes] http://127.0.0.1:8/debian ./\n")
+    root.write("/etc/apt/apt.conf.d/retries", 'Acquire::Retries "0";\n')
+    root.write("/etc/profile.d/proxy.sh", "export http_proxy=http://me:secret@127.0.0.1:9\n")
+    assert root.patch("--dry-run")[0] == 100
+    assert "Could not connect to 127.0.0.1:9" in root.said
+    assert root.said.endswith("The proxy settings of /etc/profile.d/proxy.sh were used.")
+    assert "secret" not in root.said
