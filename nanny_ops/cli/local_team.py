@@ -63,9 +63,11 @@ class LocalTeams(LocalUsers):
         request = MemberRequest(role=role)  # type: ignore[arg-type]  # validated by the command
         return self.within(lambda tx: service.set_member(tx, account.local(tx), team, email, request, now())[0])
 
-    def leave_team(self, team: str, email: str) -> Member:
+    def leave_team(self, team: str, email: str, *, end_left_behind: bool = False) -> Member:
         """Remove an account from a team. Raises NotFound, Conflict."""
-        return self.within(lambda tx: service.remove_member(tx, account.local(tx), team, email, now()))
+        return self.within(
+            lambda tx: service.remove_member(tx, account.local(tx), team, email, now(), ends=end_left_behind)
+        )
 
     def team_key(self, team: str, *, renew: bool = False) -> TeamKey:
         """Return the SSH key of a team's playbooks, created if there is none. Raises NotFound, Conflict."""

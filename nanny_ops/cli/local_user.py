@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.services import account, session
+from nanny_ops.control.services import account, left_behind, session
 from nanny_ops.control.services import token as tokens
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import Person
@@ -18,7 +18,7 @@ from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.token import TokenRequest
-from nanny_ops.protocol.user import User, UserChange, UserRequest
+from nanny_ops.protocol.user import LeftBehind, User, UserChange, UserRequest
 
 T = TypeVar("T")
 
@@ -46,9 +46,7 @@ class LocalUsers:
     def users(self, limit: int, **filters: str) -> list[User]:
         """List accounts by address."""
         email = filters.get("email", "")
-        return self.within(
-            lambda tx: [account.to_response(tx, user) for user in store.page(tx, None, limit, 0, email)[0]]
-        )
+        return self.within(lambda tx: [self._shown(tx, user) for user in store.page(tx, None, limit, 0, email)[0]])
 
     def user(self, email: str) -> User:
         """Show the account of an address. Raises NotFound."""
@@ -70,11 +68,13 @@ class LocalUsers:
             lambda tx: account.to_response(tx, account.add(tx, self.get_person(tx), kept, hashed, now()))
         )
 
-    def change_user(self, user_id: str, wanted: Mapping[str, Any]) -> User:
+    def change_user(self, user_id: str, wanted: Mapping[str, Any], *, end_left_behind: bool = False) -> User:
         """Change an account. Raises NotFound, Conflict."""
         change = UserChange(**wanted)
         return self.within(
-            lambda tx: account.to_response(tx, account.change(tx, self.get_person(tx), user_id, change, now())[0])
+            lambda tx: self._shown(
+                tx, account.change(tx, self.get_person(tx), user_id, change, now())[0], ends=end_left_behind
+            )
         )
 
     def set_password(self, user_id: str, password: str, _current: str = "") -> bool:
@@ -86,16 +86,23 @@ class LocalUsers:
         self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
         return True
 
-    def remove_user(self, user_id: str) -> User:
+    def remove_user(self, user_id: str, *, end_left_behind: bool = False) -> User:
         """Remove an account. Raises NotFound, Conflict."""
 
         def step(tx: Tx) -> User:
             person = self.get_person(tx)
             shown = account.to_response(tx, account.visible(tx, person, user_id))
             account.remove(tx, person, user_id, now())
-            return shown
+            return account.with_left_behind(tx, person, shown, now(), ends=end_left_behind)
 
         return self.within(step)
+
+    def end_left_behind(self, user_id: str) -> list[LeftBehind]:
+        """Revoke the tokens and pause the schedules that an account has left behind."""
+        return self.within(lambda tx: left_behind.end(tx, self.get_person(tx), user_id, now()))
+
+    def _shown(self, tx: Tx, user: store.User, *, ends: bool = False) -> User:
+        return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)
 
     def get_person(self, tx: Tx) -> Person:
         """Return the acting principal, with access to all teams or to the chosen one."""

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from nanny_ops.cli import credential
+from nanny_ops.cli import credential, left_behind
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
+from nanny_ops.cli.left_behind import EndLeftBehind
 from nanny_ops.cli.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.cli.user import ROLES, Email, Local, is_local
 from nanny_ops.errors import ValidationFailed
@@ -97,13 +98,16 @@ def join(
     with teams(local=local) as calls:
         found = calls.join_team(team, email, role)
     typer.echo(f"{found.email} is {found.role} in {team}.")
+    left_behind.report(found.left_behind)
 
 
 @app.command("leave")
-def leave(team: Named, email: Email, local: Local = False) -> None:
+def leave(team: Named, email: Email, end_left_behind: EndLeftBehind = False, local: Local = False) -> None:
     """Remove an account from this team only."""
     with teams(local=local) as calls:
-        typer.echo(f"{calls.leave_team(team, email).email} is no longer in {team}.")
+        left = calls.leave_team(team, email, end_left_behind=end_left_behind)
+    typer.echo(f"{left.email} is no longer in {team}.")
+    left_behind.report(left.left_behind)
 
 
 @app.command("key")

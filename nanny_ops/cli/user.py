@@ -1,15 +1,17 @@
 """``nanny-ops user``: manage accounts through the API if signed in, otherwise directly in the local database."""
 
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli import credential, prompt, text_input
+from nanny_ops.cli import credential, left_behind, prompt, text_input
 from nanny_ops.cli.choice import choice
 from nanny_ops.cli.command_group import Noun
+from nanny_ops.cli.left_behind import EndLeftBehind
 from nanny_ops.cli.table import AsJson, Column, Limit, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import ValidationFailed
@@ -76,17 +78,22 @@ def change(
     role: Annotated[str, choice(ROLES, "Role (global without --team)", "--role")] = "",
     name: Name = "",
     team: Team = "",
+    end_left_behind: EndLeftBehind = False,
     local: Local = False,
 ) -> None:
     """Change an account's role or name."""
     wanted = {"role": role or None, "team_id": team, "name": name or None}
-    typer.echo(_summary(_changed(email, wanted, local=local)))
+    changed = _changed(email, wanted, local=local, ends=end_left_behind)
+    typer.echo(_summary(changed))
+    left_behind.report(changed.left_behind)
 
 
 @app.command("disable")
-def disable(email: Email, local: Local = False) -> None:
+def disable(email: Email, end_left_behind: EndLeftBehind = False, local: Local = False) -> None:
     """Disable an account; takes effect within seconds."""
-    typer.echo(f"{_changed(email, {'disabled': True}, local=local).email} may no longer sign in.")
+    changed = _changed(email, {"disabled": True}, local=local, ends=end_left_behind)
+    typer.echo(f"{changed.email} may no longer sign in.")
+    left_behind.report(changed.left_behind)
 
 
 @app.command("enable")
@@ -106,11 +113,27 @@ def password(email: Email, password_stdin: BothFromStdin = False, local: Local =
 
 
 @app.command("remove")
-def remove(email: Email, local: Local = False) -> None:
+def remove(email: Email, end_left_behind: EndLeftBehind = False, local: Local = False) -> None:
     """Remove an account and its API tokens; its audit entries stay."""
     with accounts(local=local) as calls:
-        removed = calls.remove_user(calls.user(email).id)
+        removed = calls.remove_user(calls.user(email).id, end_left_behind=end_left_behind)
     typer.echo(f"{removed.email} is removed.")
+    left_behind.report(removed.left_behind)
+
+
+@app.command("end-left-behind")
+def end_left(
+    user: Annotated[str, typer.Argument(metavar="USER", help="E-mail address, or the id of a removed account.")],
+    local: Local = False,
+) -> None:
+    """Revoke the agent and enrolment tokens and pause the schedules of somebody who is no operator any more."""
+    if "@" not in user and not re.fullmatch(r"user-[0-9a-f-]{36}", user):
+        raise ValidationFailed("Give an e-mail address, or the whole id that 'nanny-ops user remove' has printed.")
+    with accounts(local=local) as calls:
+        ended = calls.end_left_behind(calls.user(user).id if "@" in user else user)
+    left_behind.report(ended)
+    if not ended:
+        typer.echo(f"{user} has left nothing behind; what an enabled operator has made does not count.")
 
 
 def is_local(*, local: bool) -> bool:
@@ -128,9 +151,9 @@ def accounts(*, local: bool) -> "Client | LocalUsers":
     return credential.connect()
 
 
-def _changed(email: str, wanted: Mapping[str, Any], *, local: bool) -> User:
+def _changed(email: str, wanted: Mapping[str, Any], *, local: bool, ends: bool = False) -> User:
     with accounts(local=local) as calls:
-        return calls.change_user(calls.user(email).id, wanted)
+        return calls.change_user(calls.user(email).id, wanted, end_left_behind=ends)
 
 
 def _password(*, from_stdin: bool) -> str:
@@ -151,7 +174,8 @@ def _current(*, from_stdin: bool) -> str:
 def _row(user: User) -> dict[str, Any]:
     held = [f"{role} in {user.team_names.get(team, team)}" for team, role in sorted(user.roles.items())]
     role = "admin" if user.is_admin else ", ".join(held)
-    return {**asdict(user), "role": role}
+    left = [f"{left_behind.KINDS[item.kind][0]} {item.name}" for item in user.left_behind]
+    return {**asdict(user), "role": role, "left_behind": left}
 
 
 def _summary(user: User) -> str:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
+from nanny_ops.client.user import ending
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import team as wire
@@ -45,9 +46,10 @@ class TeamCalls(Calls):
         """Give an account a role in a team. Raises NotFound, Forbidden, Conflict."""
         return self._record(wire.Member, self._team("PUT", team, f"/members/{segment(email)}", {"role": role}))
 
-    def leave_team(self, team: str, email: str) -> wire.Member:
+    def leave_team(self, team: str, email: str, *, end_left_behind: bool = False) -> wire.Member:
         """Remove an account from a team. Raises NotFound, Forbidden, Conflict."""
-        answer = self._send("DELETE", f"/api/teams/{segment(team)}/members/{segment(email)}")
+        path = f"/api/teams/{segment(team)}/members/{segment(email)}"
+        answer = self._send("DELETE", path, query=ending(end_left_behind=end_left_behind))
         return self._record(wire.Member, self._json(answer))
 
     def team_key(self, team: str, *, renew: bool = False) -> wire.TeamKey:

@@ -15,6 +15,11 @@ else:
     wire = LazyModule("nanny_ops.protocol.user")
 
 
+def ending(*, end_left_behind: bool) -> dict[str, str] | None:
+    """Return the query that ends what an account leaves behind."""
+    return {"end_left_behind": "true"} if end_left_behind else None
+
+
 class UserCalls(Calls):
     """Methods of :class:`nanny_ops.client.Client` for accounts; only one's own password needs no admin."""
 
@@ -40,9 +45,10 @@ class UserCalls(Calls):
         """Create an account; fields as in UserRequest. Raises Conflict, Forbidden, ValidationFailed."""
         return self._record(wire.User, self._json(self._send("POST", "/api/users", body=dict(body))))
 
-    def change_user(self, user_id: str, wanted: Mapping[str, Any]) -> wire.User:
+    def change_user(self, user_id: str, wanted: Mapping[str, Any], *, end_left_behind: bool = False) -> wire.User:
         """Change an account; fields as in UserChange. Raises NotFound, Forbidden, Conflict."""
-        answer = self._send("PATCH", f"/api/users/{segment(user_id)}", body=dict(wanted), repeatable=True)
+        path, query = f"/api/users/{segment(user_id)}", ending(end_left_behind=end_left_behind)
+        answer = self._send("PATCH", path, body=dict(wanted), query=query, repeatable=True)
         return self._record(wire.User, self._json(answer))
 
     def set_password(self, user_id: str, password: str, current: str = "") -> bool:
@@ -55,6 +61,12 @@ class UserCalls(Calls):
         changed: bool = self._fields(self._send("PUT", path, body=body, repeatable=True), "changed")["changed"]
         return changed
 
-    def remove_user(self, user_id: str) -> wire.User:
+    def remove_user(self, user_id: str, *, end_left_behind: bool = False) -> wire.User:
         """Remove an account. Raises NotFound, Forbidden, Conflict."""
-        return self._record(wire.User, self._json(self._send("DELETE", f"/api/users/{segment(user_id)}")))
+        answer = self._send("DELETE", f"/api/users/{segment(user_id)}", query=ending(end_left_behind=end_left_behind))
+        return self._record(wire.User, self._json(answer))
+
+    def end_left_behind(self, user_id: str) -> list[wire.LeftBehind]:
+        """Revoke the tokens and pause the schedules that an account has left behind. Raises Forbidden."""
+        answer = self._send("POST", f"/api/users/{segment(user_id)}/end-left-behind", repeatable=True)
+        return self._record(list[wire.LeftBehind], self._json(answer))

@@ -18,6 +18,7 @@ from nanny_ops.control.services import (
     prune,
     relocation,
     retention,
+    rollout_approval,
     rollup,
     runtime_setting,
     schedule_tick,
@@ -77,6 +78,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         scheduler.add_job(_guarded(sweep), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     for tick in (
         _mark_unreported,
+        _drop_lapsed_approvals,
         _roll_up,
         _schedule_scans,
         _remove_snapshots,
@@ -132,6 +134,10 @@ async def _prune(ticker: Ticker) -> None:
 
 async def _mark_unreported(ticker: Ticker) -> None:
     await ticker.database.write(lambda tx: inventory.mark_unreported(tx, micros(ticker.clock())))
+
+
+async def _drop_lapsed_approvals(ticker: Ticker) -> None:
+    await ticker.database.write(lambda tx: rollout_approval.drop_lapsed(tx, ticker.clock()))
 
 
 async def _refresh_calendars(ticker: Ticker) -> None:

@@ -5,7 +5,7 @@ from typing import Annotated
 
 from annotated_types import MaxLen, MinLen
 
-from nanny_ops.protocol.user import Role
+from nanny_ops.protocol.user import LeftBehind, Role
 
 TeamName = Annotated[str, MinLen(1), MaxLen(64)]
 
@@ -52,6 +52,8 @@ class Member:
     name: str
     role: Role
     disabled: bool
+    #: What it has left in this team; only in the response to a change.
+    left_behind: list[LeftBehind] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -51,6 +51,21 @@ class PasswordAnswer:
 
 
 @dataclass(frozen=True, kw_only=True)
+class LeftBehind:
+    """A token of machines or a schedule that was made by an account that is no operator of its team any more."""
+
+    kind: Literal["agent_token", "enrollment_token", "schedule"]
+    id: str
+    name: str
+    team_id: str
+    user_id: str
+    #: The agent of an agent token.
+    agent_id: str | None = None
+    #: Whether this request has revoked the token or paused the schedule.
+    ended: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
 class User:
     """An account with its ``roles`` by team ID. Admins of the installation are admins of every team."""
 
@@ -64,6 +79,7 @@ class User:
     updated_at: str
     #: Names of these teams by ID.
     team_names: dict[str, str] = field(default_factory=dict)
+    left_behind: list[LeftBehind] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

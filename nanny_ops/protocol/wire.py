@@ -89,7 +89,7 @@ from nanny_ops.protocol.team import (
 )
 from nanny_ops.protocol.token import EnrollmentTokenRequest, Token, TokenIssued, TokenRequest
 from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult
-from nanny_ops.protocol.user import NewPassword, PasswordAnswer, User, UserChange, UserRequest
+from nanny_ops.protocol.user import LeftBehind, NewPassword, PasswordAnswer, User, UserChange, UserRequest
 from nanny_ops.protocol.watch import JobSteps, WatchClosed, WatchEnd, WatchOutput, WatchStatus, WatchStep
 from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
@@ -237,6 +237,7 @@ ANSWERS = (
     Token,
     TokenIssued,
     User,
+    LeftBehind,
     PasswordAnswer,
     Team,
     TeamDetail,

@@ -1,6 +1,7 @@
 """User accounts, for admins."""
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar
 
@@ -11,6 +12,7 @@ from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import account as service
+from nanny_ops.control.services import left_behind
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.limit import LOGIN
 from nanny_ops.control.services.principal import Person
@@ -18,7 +20,7 @@ from nanny_ops.control.store import user as store
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.user import User as Row
 from nanny_ops.errors import Forbidden, NotFound
-from nanny_ops.protocol.user import NewPassword, PasswordAnswer, User, UserChange, UserRequest
+from nanny_ops.protocol.user import LeftBehind, NewPassword, PasswordAnswer, User, UserChange, UserRequest
 
 router = Router(prefix="/api/users", tags=["people"])
 EXAMPLES: dict[str, Any] = {
@@ -38,6 +40,10 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **MISSING,
     409: {"description": "An account with this address exists"},
 }
+
+EndLeftBehind = Annotated[
+    bool, Query(description="Also revoke the agent and enrolment tokens that it leaves behind, and pause its schedules")
+]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +79,7 @@ async def list_users(
 
     def fetch(tx: Tx) -> tuple[list[User], int]:
         found, total = store.page(tx, teams, paging.limit, paging.offset, email)
-        return [service.to_response(tx, user) for user in found], total
+        return [_shown(tx, person, user, control) for user in found], total
 
     return paging.of(*await control.database.read(fetch))
 
@@ -95,22 +101,28 @@ async def create_user(
 @router.get("/{user_id}", responses=MISSING)
 async def get_user(user_id: str, person: AsPerson, control: Control) -> User:
     """Show one account."""
-    return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, person, user_id)))
+    return await control.database.read(lambda tx: _shown(tx, person, service.visible(tx, person, user_id), control))
 
 
 @router.patch("/{user_id}", responses=PROTECTED_RESPONSES)
 async def update_user(
-    user_id: str, body: Annotated[UserUpdate, Body(openapi_examples=CHANGES)], person: AsPerson, control: Control
+    user_id: str,
+    body: Annotated[UserUpdate, Body(openapi_examples=CHANGES)],
+    person: AsPerson,
+    control: Control,
+    *,
+    end_left_behind: EndLeftBehind = False,
 ) -> User:
     """Change the role or name of an account, or disable or enable it; idempotent."""
 
     def step(tx: Tx) -> tuple[User, bool]:
         found, changed = service.change(tx, person, user_id, body, control.clock())
-        return service.to_response(tx, found), changed
+        return _shown(tx, person, found, control, ends=end_left_behind), changed
 
     found, changed = await control.database.write(step)
     if changed:
         rights_changed(control, found.id)
+    forget_tokens(control, found.left_behind)
     return found
 
 
@@ -138,17 +150,32 @@ async def set_user_password(
 
 
 @router.delete("/{user_id}", responses=PROTECTED_RESPONSES)
-async def delete_user(user_id: str, person: AsPerson, control: Control) -> User:
-    """Delete an account and its tokens; its actions stay in the audit log."""
+async def delete_user(
+    user_id: str, person: AsPerson, control: Control, *, end_left_behind: EndLeftBehind = False
+) -> User:
+    """Delete an account and its tokens for automation, and name what it leaves behind; the audit log stays."""
 
     def step(tx: Tx) -> User:
         shown = service.to_response(tx, service.visible(tx, person, user_id))
         service.remove(tx, person, user_id, control.clock())
-        return shown
+        return service.with_left_behind(tx, person, shown, control.clock(), ends=end_left_behind)
 
     removed = await control.database.write(step)
     rights_changed(control, removed.id)
+    forget_tokens(control, removed.left_behind)
     return removed
+
+
+@router.post("/{user_id}/end-left-behind", responses=ALLOWED)
+async def end_left_behind_of_user(user_id: str, person: AsPerson, control: Control) -> list[LeftBehind]:
+    """Revoke the tokens of machines and pause the schedules that an account, also a deleted one, has left behind."""
+    ended = await control.database.write(lambda tx: left_behind.end(tx, person, user_id, control.clock()))
+    forget_tokens(control, ended)
+    return ended
+
+
+def _shown(tx: Tx, person: Person, user: Row, control: State, *, ends: bool = False) -> User:
+    return service.with_left_behind(tx, person, service.to_response(tx, user), control.clock(), ends=ends)
 
 
 def _resolve_user_id(tx: Tx, person: Person, user_id: str) -> Row:
@@ -164,3 +191,11 @@ def rights_changed(control: State, user_id: str) -> None:
     """Drop an account's cached rights and close its streams; clients that may still read them reconnect."""
     control.sessions.forget(user_id)
     control.streams.close_owner(user_id)
+
+
+def forget_tokens(control: State, found: Sequence[LeftBehind]) -> None:
+    """Drop the cached rights of agent tokens that were revoked, and close the streams of their agents."""
+    for item in found:
+        if item.ended and item.agent_id:
+            control.sessions.forget(item.id)
+            control.streams.close_subject(item.agent_id)

@@ -6,7 +6,7 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Response
 
-from nanny_ops.control.api.account import rights_changed
+from nanny_ops.control.api.account import EndLeftBehind, forget_tokens, rights_changed
 from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State, outputs_of
@@ -182,12 +182,15 @@ async def set_team_member(
 
 
 @router.delete("/teams/{team_id}/members/{user_id}", responses=CHANGED)
-async def remove_team_member(team_id: str, user_id: str, person: AsPerson, control: Control) -> Member:
-    """Remove an account from a team; its other teams stay the same."""
+async def remove_team_member(
+    team_id: str, user_id: str, person: AsPerson, control: Control, *, end_left_behind: EndLeftBehind = False
+) -> Member:
+    """Remove an account from a team, and name what it leaves behind there; its other teams stay the same."""
     found = await control.database.write(
-        lambda tx: service.remove_member(tx, person, team_id, user_id, control.clock())
+        lambda tx: service.remove_member(tx, person, team_id, user_id, control.clock(), ends=end_left_behind)
     )
     rights_changed(control, found.user_id)
+    forget_tokens(control, found.left_behind)
     return found
 
 

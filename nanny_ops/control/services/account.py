@@ -5,9 +5,10 @@ these teams. Nobody can remove their own rights, and the installation always kee
 """
 
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.control.services import audit
+from nanny_ops.control.services import audit, left_behind, rollout_approval
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import team as teams
@@ -78,6 +79,7 @@ def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: 
     if request.name is not None and (name := people.printable(request.name)) != before.name:
         store.change(tx, before.id, name=name or before.name, updated_at=micros(now))
         audit.note(tx, "user.rename", before.id, now, email=before.email)
+    rollout_approval.drop_lapsed(tx, now)
     after = store.get(tx, before.id) or before
     return after, (after, teams.roles_of(tx, after.id)) != (before, roles)
 
@@ -103,6 +105,7 @@ def remove(tx: Tx, person: Person, user_id: str, now: datetime) -> User:
     teams.leave_all(tx, user.id)
     store.remove(tx, user.id)
     audit.note(tx, "user.remove", user.id, now, email=user.email)
+    rollout_approval.drop_lapsed(tx, now)
     return user
 
 
@@ -119,6 +122,11 @@ def to_response(tx: Tx, user: User) -> wire.User:
         created_at=stamp(from_micros(user.created_at)),
         updated_at=stamp(from_micros(user.updated_at)),
     )
+
+
+def with_left_behind(tx: Tx, person: Person, shown: wire.User, now: datetime, *, ends: bool = False) -> wire.User:
+    """Return an account with what it has left behind, which ``ends`` ends."""
+    return replace(shown, left_behind=left_behind.settle(tx, person, shown.id, now, ends=ends))
 
 
 def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: datetime) -> None:

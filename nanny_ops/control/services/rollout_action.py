@@ -62,12 +62,12 @@ def refresh(tx: Tx, person: Person, rollout_id: str, now: datetime) -> None:
 
 
 def approve(tx: Tx, person: Person, rollout_id: str, plan_hash: str, now: datetime) -> Rollout:
-    """Approve the plan with a hash; each user counts once. Raises NotFound, Forbidden, Conflict."""
+    """Approve the plan with a hash; each address counts once. Raises NotFound, Forbidden, Conflict."""
     run = _lock(tx, person, rollout_id, now)
     progress = run.progress
     if not rollout_plan.is_hash(plan_hash, progress.plan_hash):
         raise Conflict("The plan has changed, or this is not its hash; read the plan again and approve that.")
-    if any(approval["user_id"] == person.id for approval in progress.approvals):
+    if any(approval["user_id"] == person.id or approval["email"] == person.email for approval in progress.approvals):
         return rollout_view.get(tx, person, rollout_id)
     if not _awaits_approval(run):
         if progress.state in {"awaiting_approval", "expired"}:

@@ -1,6 +1,7 @@
 """A rollout within one transaction: its changes of state, each with its event."""
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Self
@@ -100,10 +101,10 @@ class Run:
         self.order = operations.move(self.tx, self.order, status, self.now, **values)
         self.emit("ended", outcome=outcome.value, **({"unprotected": len(bare)} if bare else {}))
 
-    def request_approval(self, reason: str) -> None:
-        """Drop all approvals and request new ones."""
+    def request_approval(self, reason: str, kept: Sequence[dict[str, str]] = ()) -> None:
+        """Drop all approvals but the ``kept`` ones, and request new ones."""
         expires_at = micros(self.now + timedelta(hours=self.request.approval_hours))
-        self.progress.approvals, self.progress.approval_expires_at = [], expires_at
+        self.progress.approvals, self.progress.approval_expires_at = list(kept), expires_at
         self.enter("awaiting_approval", reason)
         self.emit("approval_requested", plan_hash=self.progress.plan_hash, expires_at=stamp_micros(expires_at))
 

@@ -36,6 +36,8 @@ def advance(run: Run) -> datetime | None:
     """Advance by one step; return when the next one is due, unless an order ends before."""
     progress = run.progress
     _report_overrun(run, rollout_target.collect(run))
+    if progress.state in ACTIVE and len(progress.approvals) < run.request.approvers:
+        run.request_approval("An approval has lapsed while the rollout was stopped.", progress.approvals)
     next_at: datetime | None = run.now
     while next_at == run.now and progress.state in ACTIVE:
         next_at = _advance_ring(run)

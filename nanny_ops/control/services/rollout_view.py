@@ -126,7 +126,7 @@ def to_response(tx: Tx, order: Operation, progress: Progress) -> Rollout:
 
 
 def _unprotected(tx: Tx, order: Operation) -> list[Operation]:
-    return [] if order.request["policy"]["protect"] == "none" else unprotected.of_parent(tx, order.id)
+    return [] if order.request["policy"].get("protect", "none") == "none" else unprotected.of_parent(tx, order.id)
 
 
 def _ring_state(progress: Progress, number: int) -> RingState:

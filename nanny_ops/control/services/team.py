@@ -7,10 +7,11 @@ admins of both.
 import re
 import uuid
 from collections import Counter
+from dataclasses import replace
 from datetime import datetime
 from typing import cast
 
-from nanny_ops.control.services import account, audit, data_handover
+from nanny_ops.control.services import account, audit, data_handover, left_behind, rollout_approval
 from nanny_ops.control.services import operation as operations
 from nanny_ops.control.services.agent import seen_by
 from nanny_ops.control.services.principal import Person
@@ -133,11 +134,17 @@ def set_member(
         store.leave(tx, user.id, team_id)
         store.join(tx, user.id, team_id, request.role)
         audit.note(tx, "team.member", user.id, now, team_id, email=user.email, role=request.role, before=before or "")
-    return _member(store.Member(user.id, user.email, user.name, request.role, user.disabled)), before != request.role
+        rollout_approval.drop_lapsed(tx, now)
+    member = _member(store.Member(user.id, user.email, user.name, request.role, user.disabled))
+    left = left_behind.find(tx, person.within(team_id), now, user.id)
+    return replace(member, left_behind=left), before != request.role
 
 
-def remove_member(tx: Tx, person: Person, named: str, actor: str, now: datetime) -> wire.Member:
-    """Remove an account from a team, without deleting it. Raises NotFound, Forbidden, Conflict."""
+def remove_member(tx: Tx, person: Person, named: str, actor: str, now: datetime, *, ends: bool = False) -> wire.Member:
+    """Remove an account from a team, without deleting it; ``ends`` ends what it leaves behind there.
+
+    Raises NotFound, Forbidden, Conflict.
+    """
     team_id, user = _resolve_member(tx, person, named, actor)
     role = store.roles_of(tx, user.id).get(team_id)
     if role is None:
@@ -145,7 +152,9 @@ def remove_member(tx: Tx, person: Person, named: str, actor: str, now: datetime)
     account.spare_admins(tx, person, user, "change")
     store.leave(tx, user.id, team_id)
     audit.note(tx, "team.member", user.id, now, team_id, email=user.email, role="", before=role)
-    return _member(store.Member(user.id, user.email, user.name, role, user.disabled))
+    rollout_approval.drop_lapsed(tx, now)
+    left = left_behind.settle(tx, person.within(team_id), user.id, now, ends=ends)
+    return replace(_member(store.Member(user.id, user.email, user.name, role, user.disabled)), left_behind=left)
 
 
 def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: datetime) -> list[str]:

@@ -81,6 +81,14 @@ def sign_out(tx: Tx, claims: Claims, now: datetime) -> None:
     audit.note(tx, "logout", claims.subject, now)
 
 
+def operates(tx: Tx, user_id: str, team_id: str) -> bool:
+    """Return whether an account exists, is enabled, and is at least operator in a team."""
+    user = users.get(tx, user_id)
+    if user is None or user.disabled:
+        return False
+    return user.is_admin or teams.roles_of(tx, user.id).get(team_id) in {"operator", "admin"}
+
+
 def to_response(user: users.User) -> dict[str, str]:
     """Return the account as ``/api/auth/me`` shows it."""
     return {

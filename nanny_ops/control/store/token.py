@@ -95,6 +95,13 @@ def revoke_owned(tx: Tx, user_id: str, now: int) -> None:
     tx.connection.execute(update(tokens).where(condition).values(revoked_at=now))
 
 
+def of_machines(tx: Tx, team_id: str, now: int) -> list[Token]:
+    """Return a team's agent and enrolment tokens that are neither revoked nor expired, by name."""
+    live = tokens.c.revoked_at.is_(None) & (tokens.c.expires_at > now)
+    query = select(tokens).where(live & (tokens.c.team_id == team_id) & (tokens.c.kind != "operator"))
+    return [Token(**row._mapping) for row in tx.connection.execute(query.order_by(tokens.c.name, tokens.c.id))]
+
+
 def revoke_named(tx: Tx, team_id: str, name: str, now: int) -> None:
     """Revoke a team's tokens for automation with a name."""
     condition = (tokens.c.team_id == team_id) & (tokens.c.name == name) & (tokens.c.kind == "operator")

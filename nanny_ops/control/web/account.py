@@ -8,10 +8,12 @@ from nanny_ops.control.api import account as api
 from nanny_ops.control.api import team as teams
 from nanny_ops.control.api.page import Paging
 from nanny_ops.control.api.user import set_session_cookie
+from nanny_ops.control.services import left_behind
 from nanny_ops.control.services.user import MIN_PASSWORD_LENGTH, ROLES
 from nanny_ops.control.web.form_values import read_record
 from nanny_ops.control.web.page import AsVisit, make_router
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.user import LeftBehind
 
 router = make_router()
 CHOICES = {"roles": ROLES, "shortest": MIN_PASSWORD_LENGTH}
@@ -21,7 +23,10 @@ Text = Annotated[str, Form(max_length=1024)]
 @router.get("/users")
 async def show_users(visit: AsVisit, paging: Paging) -> Response:
     """List the accounts that the person manages."""
-    return visit.render("account_list.html", users=await api.list_users(visit.person, visit.control, paging), **CHOICES)
+    users = await api.list_users(visit.person, visit.control, paging)
+    left = await visit.control.database.read(lambda tx: left_behind.find(tx, visit.person, visit.now))
+    emails = {user.id: user.email for user in users.items}
+    return visit.render("account_list.html", users=users, left_behind=left, emails=emails, **CHOICES)
 
 
 @router.post("/users")
@@ -38,22 +43,25 @@ async def show_user(visit: AsVisit, user_id: str) -> Response:
     """Show an account with its roles."""
     if user_id == visit.person.id:
         return visit.redirect("/console/account")
-    return visit.render("account.html", user=await api.get_user(user_id, visit.person, visit.control), **CHOICES)
+    user = await api.get_user(user_id, visit.person, visit.control)
+    return visit.render(
+        "account.html", user=user, left_behind=user.left_behind, emails={user.id: user.email}, **CHOICES
+    )
 
 
 @router.post("/users/{user_id}")
 async def change_user(visit: AsVisit, user_id: str) -> Response:
     """Change the name or a role, or disable or enable the account."""
     body = await read_record(visit, api.UserUpdate, "name", "role", "team_id", "disabled")
-    await api.update_user(user_id, body, visit.person, visit.control)
-    return visit.back("User saved.")
+    user = await api.update_user(user_id, body, visit.person, visit.control)
+    return visit.back(f"User saved.{_hint(user.left_behind)}")
 
 
 @router.post("/users/{user_id}/leave")
 async def remove_from_team(visit: AsVisit, user_id: str, team_id: Text) -> Response:
     """Take an account out of a team."""
-    await teams.remove_team_member(team_id, user_id, visit.person, visit.control)
-    return visit.back("Removed from the team.")
+    member = await teams.remove_team_member(team_id, user_id, visit.person, visit.control)
+    return visit.back(f"Removed from the team.{_hint(member.left_behind)}")
 
 
 @router.post("/users/{user_id}/password")
@@ -75,10 +83,21 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
 async def remove_user(visit: AsVisit, user_id: str) -> Response:
     """Delete an account."""
     user = await api.delete_user(user_id, visit.person, visit.control)
-    return visit.redirect("/console/users", f"User {user.email} deleted.")
+    return visit.redirect("/console/users", f"User {user.email} deleted.{_hint(user.left_behind)}")
+
+
+@router.post("/users/{user_id}/end-left-behind")
+async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
+    """Revoke the tokens and pause the schedules that an account has left behind."""
+    await api.end_left_behind_of_user(user_id, visit.person, visit.control)
+    return visit.back("The tokens are revoked and the schedules paused.")
 
 
 @router.get("/account")
 async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
     """Show the person's own account."""
     return visit.render("account_own.html", changed=changed, **CHOICES)
+
+
+def _hint(left: list[LeftBehind]) -> str:
+    return " Tokens or schedules that this user made still work; see Left behind." if left else ""

@@ -6,10 +6,13 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.services import rollout_action, rollout_view
+from nanny_ops.control.services import account, rollout_action, rollout_approval, rollout_view, team, user
 from nanny_ops.control.services.principal import Person
+from nanny_ops.control.store import user as users
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.rollout import Rollout
+from nanny_ops.protocol.team import MemberRequest
+from nanny_ops.protocol.user import UserChange
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.services.batch_site import PERSON, TEAM
 from tests.unit.control.services.rollout_site import CANARY, GUESTS, ONE_BY_ONE, sim
@@ -134,3 +137,63 @@ def test_the_plan_that_is_shown_can_be_approved_at_once(sim: SimulatedFleet) -> 
     assert (len(shown.rings[0].targets), sim.get(key)) == (7, before)
     after = approve(sim, key, SECOND, shown.hash)
     assert (after.state, [item.user_id for item in after.approvals]) == ("awaiting_approval", [SECOND.id])
+
+
+LOSSES: dict[str, Any] = {
+    "disabled": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(disabled=True), now),
+    "demoted": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(role="viewer"), now),
+    "deleted": lambda tx, key, now: account.remove(tx, account.local(tx), key, now),
+    "left": lambda tx, key, now: team.remove_member(tx, account.local(tx), TEAM, key, now),
+    "viewer": lambda tx, key, now: team.set_member(tx, account.local(tx), TEAM, key, MemberRequest(role="viewer"), now),
+    "unseen": lambda tx, key, now: (users.change(tx, key, disabled=True), rollout_approval.drop_lapsed(tx, now)),
+}
+
+
+def operator(sim: SimulatedFleet, name: str) -> Person:
+    made = sim.database.write_now(lambda tx: user.add(tx, f"{name}@example.com", "operator", "!", sim.now))
+    return replace(PERSON, id=made.id, email=made.email)
+
+
+def lose(sim: SimulatedFleet, person: Person, how: str) -> None:
+    sim.database.write_now(lambda tx: LOSSES[how](tx, person.id, sim.now))
+
+
+@pytest.mark.parametrize("how", LOSSES)
+def test_an_approval_lapses_with_its_giver(sim: SimulatedFleet, how: str) -> None:
+    first, second, third = (operator(sim, name) for name in ("first", "second", "third"))
+    key = sim.start(approvers=2)
+    approve(sim, key, first)
+    assert approve(sim, key, second).state == "running"
+    lose(sim, first, how)
+    sim.run(600)
+    found = sim.get(key)
+    assert (found.state, [one.email for one in found.approvals], sim.begun()) == (
+        "awaiting_approval",
+        [second.email],
+        [],
+    )
+    assert first.email in found.reason
+    assert sim.events().count("approval_requested") == 2
+    approve(sim, key, third)
+    sim.run()
+    assert sim.get(key).outcome == "ok"
+
+
+def test_an_address_counts_once_whatever_its_account(sim: SimulatedFleet) -> None:
+    first, key = operator(sim, "first"), sim.start(approvers=2)
+    approve(sim, key, first)
+    assert len(approve(sim, key, replace(first, id="user-other")).approvals) == 1
+    lose(sim, first, "deleted")
+    again = approve(sim, key, operator(sim, "first"))
+    assert (again.state, len(again.approvals)) == ("awaiting_approval", 1)
+
+
+def test_resuming_does_not_replace_a_lapsed_approval(sim: SimulatedFleet) -> None:
+    first, key = operator(sim, "first"), sim.start(approvers=1)
+    approve(sim, key, first)
+    sim.act(key, "pause")
+    lose(sim, first, "disabled")
+    assert sim.get(key).state == "paused"
+    assert sim.act(key, "resume").state == "awaiting_approval"
+    sim.run(600)
+    assert sim.begun() == []
