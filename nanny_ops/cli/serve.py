@@ -27,6 +27,7 @@ with without("rich", "pygments", "greenlet", "bcrypt"):
     import uvicorn
     from fastapi import FastAPI
 
+    from nanny_ops.cli.serve_http import HttpProtocol
     from nanny_ops.control.app import configure_logging, create_app
     from nanny_ops.control.settings import Settings, is_loopback
     from nanny_ops.control.settings_loader import load
@@ -196,7 +197,7 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         timeout_keep_alive=IDLE,
         server_header=False,
         loop="uvloop",
-        http="httptools",
+        http=HttpProtocol,
         ws=cast("type[asyncio.Protocol]", partial(_socket_protocol, settings)),
         ws_ping_interval=None,  # the application sends pings, which scripts in browsers can see
         ws_per_message_deflate=False,  # its buffers would be most of a connection's memory

@@ -31,6 +31,8 @@ router = Router(prefix="/api/patches", tags=["patches"], responses=FLAT)
 METADATA_CAP = 8 * 1024 * 1024
 #: Bytes of the headers of one part.
 PART_HEADERS_CAP = 8 * 1024
+#: Parts of a form; agents send three or four, and unknown ones are ignored.
+MAX_PARTS = 64
 #: Seconds that one upload may take.
 UPLOAD_TIMEOUT = 600
 METADATA = TypeAdapter(ResultMetadata)
@@ -165,7 +167,7 @@ class Form:
         self._incoming, self._files, self._caps = incoming, files, texts
         self._texts: dict[str, bytearray] = {}
         self._seen: set[str] = set()
-        self._part, self._ended = "", False
+        self._part, self._parts, self._ended = "", 0, False
         self._field, self._value, self._disposition = bytearray(), bytearray(), b""
         try:
             self._parser = MultipartParser(options[b"boundary"], self._callbacks())
@@ -202,7 +204,9 @@ class Form:
         }
 
     def _begin(self) -> None:
-        self._part, self._disposition = "", b""
+        self._part, self._parts, self._disposition = "", self._parts + 1, b""
+        if self._parts > MAX_PARTS:
+            raise TooLarge(f"The form may have {MAX_PARTS} parts.", limit=MAX_PARTS)
 
     def _grow(self, text: bytearray, piece: bytes) -> None:
         if len(text) + len(piece) > PART_HEADERS_CAP:

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nanny_ops.control.api.result import Form, read_metadata
+from nanny_ops.control.api.result import MAX_PARTS, Form, read_metadata
 from nanny_ops.control.store.output import Outputs
-from nanny_ops.errors import BadRequest, ValidationFailed
+from nanny_ops.errors import BadRequest, TooLarge, ValidationFailed
 from nanny_ops.protocol.redaction import masked
 
 KIND = 'multipart/form-data; boundary="b"'
@@ -55,3 +55,10 @@ def test_wrong_metadata_names_its_field() -> None:
     assert caught.value.details["field"] == "metadata.package_list.0.name"
     with pytest.raises(ValidationFailed):
         read_metadata(b"\xff")
+
+
+def test_a_form_of_endless_parts_is_refused(tmp_path: Path) -> None:
+    incoming = Outputs(tmp_path).receive("op")
+    with pytest.raises(TooLarge, match="parts"):
+        Form(KIND, incoming).feed(body(**{f"x{number}": b"" for number in range(MAX_PARTS + 1)}))
+    incoming.discard()
