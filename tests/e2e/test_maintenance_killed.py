@@ -37,5 +37,10 @@ def test_kill_9_at_every_step_repeats_nothing_and_leaves_nothing(tmp_path: Path)
         assert (ended["outcome"], killed) == ("ok", STEPS), (ended["reason"], site.logs())
         assert site.history(site.post) == ["patch", "reboot"]
         assert (guests_of(lab), lab.cluster.ceph, lab.cluster.ha_maintenance) == (before, Ceph(), set())
-        moved = [task.vmid for node in lab.nodes for task in lab.tasks.of(node.name) if "migrate" in task.kind]
-        assert sorted(moved) == ["104", "104", "201", "201"]
+        moved = [
+            task.vmid
+            for node in lab.nodes
+            for task in lab.tasks.of(node.name)
+            if task.kind in ("vzmigrate", "qmigrate")
+        ]
+        assert sorted(moved) == ["101", "101", "104", "104", "201", "201"]

@@ -9,10 +9,12 @@ from typing import Any, get_args
 
 from nanny_ops.control.notifications import rule
 from nanny_ops.control.notifications.rule import Record
+from nanny_ops.control.services import maintenance_plan
 from nanny_ops.control.store import notification as store
 from nanny_ops.control.store import operation as orders
 from nanny_ops.control.store.database import Tx
 from nanny_ops.control.store.event import Event
+from nanny_ops.control.store.maintenance import progress_of
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -53,7 +55,13 @@ def digest(tx: Tx, event: Event) -> Notification | None:
     parents = orders.get_many(tx, ids).values()
     unfinished = any(parent.outcome not in GOOD for parent in parents)
     reasons = [detail.get("reason") or "", *(parent.reason for parent in parents)]
-    lines = [*dict.fromkeys(reasons), *_by_kind(found), *map(_problem, problems[:LISTED])]
+    nodes = [node for parent in parents if parent.kind == "maintenance" for node in progress_of(parent).nodes]
+    lines = [
+        *dict.fromkeys(reasons),
+        *maintenance_plan.downtime(nodes),
+        *_by_kind(found),
+        *map(_problem, problems[:LISTED]),
+    ]
     lines += [f"and {len(problems) - LISTED} more"] if len(problems) > LISTED else []
     lines += [f"{parent.id}: {parent.outcome or 'not finished'}" for parent in parents]
     level: Severity = "failure" if counts["failed"] else "warning" if problems or unfinished or not found else "success"

@@ -27,6 +27,8 @@ def with_config(
     for name, earlier in sorted(snapshots.items()):
         held, tied = _volumes({key: value for key, value in earlier.items() if not key.startswith("unused")}, shared)
         for volume, disk in held.items():
+            if "-cloudinit" in volume:  # it is generated anew, and no snapshot is taken of it
+                continue
             disk = disks.get(volume, disk)
             disks[volume] = replace(disk, snapshots=[*disk.snapshots, name])
         local += [f"{key} in the snapshot {name}" for key in tied if guest.kind == "qemu" and key not in local]

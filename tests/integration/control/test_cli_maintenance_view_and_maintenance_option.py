@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.proxmox import node
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
+from nanny_ops.protocol.drain import HaRules
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
 from tests.integration.control.test_maintenance_and_drain_api import node_agent
@@ -54,3 +55,9 @@ def test_plan_halt_and_resume(server: Server, operator: httpx.Client, cluster: S
     cluster.stuck.clear()
     assert "1 of 1 nodes are done." in run(f"resume {halted['id']} --watch")
     assert halted["id"] in run("list")
+    cluster.unusual[100] = {"ha": True, "downtime_seconds": 45, "ha_rules": HaRules(failback=True)}
+    shown = run("blade1")
+    assert (
+        "unplanned downtime" in shown,
+        "blade1: The HA failback of these guests is off meanwhile: 100." in shown,
+    ) == (True, True)

@@ -3,10 +3,13 @@
 from pathlib import Path
 
 from nanny_ops.control.notifications import message
+from nanny_ops.control.store.database import Database
 from nanny_ops.protocol.notification import Notification
 from tests.unit.control.notifications.conftest import Site
+from tests.unit.control.services.maintenance_site import Nodes
 from tests.unit.control.services.schedule_site import DAY, ScheduledFleet, night
 from tests.unit.control.services.test_offline_schedule_and_offline_order import issue
+from tests.unit.control.sqlite_store import NOW
 
 __all__ = ["night"]
 
@@ -52,3 +55,12 @@ def test_a_title_is_one_line(site: Site) -> None:
     site.add()
     site.emit("node.offline", "node/a\r\nBcc: b")
     assert site.queued()[0]["title"] == "node/a Bcc: b: node offline"
+
+
+def test_the_digest_of_a_maintenance_names_downtime_beyond_the_plan(site: Site, database: Database) -> None:
+    site.add(rules=["digest"])
+    nodes = Nodes(database, NOW)
+    nodes.cluster.unusual[100] = {"downtime_seconds": 45}
+    nodes.patch("pve1")
+    nodes.after()
+    assert "A failed migration left guest 100 down for 45 s." in site.queued()[0]["body"].splitlines()

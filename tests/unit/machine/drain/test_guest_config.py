@@ -26,7 +26,7 @@ def test_the_vnc_clipboard_moves_since_machine_10_1(machine: str, tied: bool) ->
 
 
 def test_a_snapshot_counts_with_what_it_holds() -> None:
-    old = {"scsi0": "rbd:vm-1-disk-0", "ide2": "local:iso/a.iso,media=cdrom"}
+    old = {"scsi0": "rbd:vm-1-disk-0", "ide2": "local:iso/a.iso,media=cdrom", "ide3": "thin:vm-1-cloudinit"}
     guest = with_config(VM, {"scsi0": "rbd:vm-1-disk-0", "scsi1": "thin:vm-1-disk-1"}, {"rbd"}, {"old": old})
     assert ([disk.snapshots for disk in guest.disks], guest.local_resources) == (
         [["old"], []],

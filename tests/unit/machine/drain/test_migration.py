@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from tests.fakes.simulated_pve import HOOK, SimulatedPve
@@ -107,3 +109,10 @@ def test_a_container_that_stops_after_the_wait_is_started_by_the_next_order(tmp_
     assert "may still do so" in pve.evacuate({101: "pve3"}).reason
     pve.rounds(100)
     assert (pve.running(), pve.do("restore").outcome, pve.running()) == ({}, "ok", {101: "pve1"})
+
+
+def test_the_task_of_a_guest_on_another_node_is_followed_through_pvesh(node: Node) -> None:
+    node.evacuate(201)
+    node.state.ha["vm:201"] = HaResource("vm:201")
+    node.root = lambda seconds=60: ClusterAccess.root(node, seconds)
+    assert (node.do("restore").outcome, node.running()) == ("ok", [101, 104, 201])
