@@ -33,7 +33,7 @@ Key = Annotated[str, id_argument("HOLD", "package-exceptions", text="The package
 
 @app.command("add")
 def add(
-    package: Annotated[str, typer.Argument(help="The package's exact name.")],
+    package: Annotated[str, typer.Argument(help="The package's name, or a quoted pattern such as 'linux-image-*'.")],
     reason: Annotated[str, typer.Option(help="Reason, shown with every order and result.")],
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
     agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
@@ -59,6 +59,8 @@ def add(
     else:
         typer.echo(created.id)
         print_affected_orders(created, "leaves")
+        if created.hint:
+            print(created.hint, file=sys.stderr)
 
 
 @app.command("list")

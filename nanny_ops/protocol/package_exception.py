@@ -16,6 +16,7 @@ class ExceptionRequest:
     the host of ``agent_id`` without its guests, or ``guest`` for the guest ``guest_id`` on any node.
     """
 
+    #: A name, or a pattern with ``*`` and ``?``; the package need not be installed.
     package: Annotated[str, MinLen(1), MaxLen(255)]
     reason: Annotated[str, MinLen(1), MaxLen(1024)]
     scope: HoldScope = "fleet"
@@ -58,3 +59,5 @@ class PackageException:
     active: bool
     reaches: int | None = None
     unreached: list[UnaffectedOrder] = field(default_factory=list)
+    #: After it was added: a warning if it matches no known package; else empty.
+    hint: str = ""

@@ -1,6 +1,6 @@
 """Package exceptions: hold a package back, list, show, remove."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar
 
@@ -51,7 +51,8 @@ async def create_package_exception(
     row, new = await control.database.write(lambda tx: service.add(tx, person, body, now))
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/package-exceptions/{row.id}"
-    return await _with_reach(control, row, now)
+    hint = await control.database.read(lambda tx: service.hint(tx, row))
+    return replace(await _with_reach(control, row, now), hint=hint)
 
 
 @router.get("")

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from fnmatch import fnmatchcase
 from typing import Any
 
 from univers.versions import DebianVersion
 
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.agent import health
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import package as store
 from nanny_ops.control.store.database import Tx
@@ -78,9 +78,7 @@ def remember(
     if completed and planned and covers_all_packages(operation):
         excluded = options.excluded(operation.request)  # not every script reports what it has left
         settled = [
-            row
-            for name, row in before.items()
-            if not (name in listed or name in rows or any(fnmatchcase(name, pattern) for pattern in excluded))
+            row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
         ]
         store.mark_up_to_date(tx, operation.agent_id, operation.target, settled, operation.id, micros(now))
 

@@ -1,15 +1,16 @@
 """Package exceptions: added by users, merged into the exclusions of each order, and shown with every result."""
 
+import difflib
 import uuid
 from dataclasses import dataclass
 from datetime import datetime
 from operator import attrgetter
 
-from nanny_ops.control.services import audit, change, hold
+from nanny_ops.control.services import audit, change, hold, package_pattern
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.validators import is_package
 from nanny_ops.control.store import agent as agents
+from nanny_ops.control.store import package as packages
 from nanny_ops.control.store import package_exception as store
 from nanny_ops.control.store import proxmox as inventory
 from nanny_ops.control.store.database import Tx
@@ -25,7 +26,6 @@ from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 OBJECTS: dict[HoldScope, str] = {"fleet": "", "group": "tag", "host": "agent_id", "guest": "guest_id"}
 #: All must be equal: clients change a reason or an end by adding the new exception and then removing the old.
 IDENTITY = attrgetter("package", "scope", "object", "reason", "expires_at")
-GLOBS = frozenset("*?[")
 
 
 @dataclass(frozen=True)
@@ -100,6 +100,19 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
     )
 
 
+def hint(tx: Tx, row: HeldPackage) -> str:
+    """Return a warning if an exception matches no package that the team's orders have listed, else an empty text."""
+    known = packages.names(tx, row.team_id)
+    if any(package_pattern.first_match(name, [row.package]) for name in known):
+        return ""
+    warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
+    wanted = row.package.lower()
+    if any(name.startswith(wanted) and name != wanted for name in known):
+        return f"{warning} For all packages whose names begin so, hold '{wanted}*'."
+    close = difflib.get_close_matches(wanted, known, n=1, cutoff=0.75)
+    return f"{warning} Did you mean '{close[0]}'?" if close else f"{warning} Check the name."
+
+
 def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:
     """Return an exception as the API shows it; ``reached`` only after a change."""
     expired = row.expires_at is not None and row.expires_at <= micros(now)
@@ -123,11 +136,7 @@ def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -
 
 
 def _check(request: ExceptionRequest) -> None:
-    if GLOBS.intersection(request.package):
-        # Only the target knows which names a pattern matches, and a package that is added later could be missed.
-        raise ValidationFailed("package: give the exact name; patterns are not supported.", field="package")
-    if not is_package(request.package):
-        raise ValidationFailed(f"package: {request.package!r} is not a valid package name.", field="package")
+    package_pattern.check("package", request.package)
     needed = OBJECTS[request.scope]
     for field in OBJECTS.values():
         if field and bool(getattr(request, field)) != (field == needed):

@@ -15,6 +15,7 @@ from nanny_ops.control.services import (
     lease,
     order,
     order_target,
+    package_pattern,
     policy,
     preview,
     upkeep,
@@ -219,10 +220,11 @@ def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
 
 def check_arguments(request: PatchTerms) -> None:
     """Raise ValidationFailed for names and arguments that cannot be passed to a script."""
-    for field, names in (("exclude", request.exclude), ("only", request.only)):
-        for name in names:
-            if not is_package(name):
-                raise ValidationFailed(f"{field}: {name!r} is not the name of a package.", field=field)
+    for pattern in request.exclude:
+        package_pattern.check("exclude", pattern)
+    for name in request.only:
+        if not is_package(name):
+            raise ValidationFailed(f"only: {name!r} is not the name of a package.", field="only")
     if both := sorted(set(request.exclude) & set(request.only)):
         raise ValidationFailed(f"only: '{both[0]}' is excluded at the same time.", field="only")
     if "\0" in request.script_args:
@@ -235,10 +237,12 @@ def check_arguments(request: PatchTerms) -> None:
 
 def _without(spec: dict[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
     """Return a spec with the exceptions for its target. Raises Conflict if it names a package that is held back."""
-    for item in held:
-        if item.name in spec["only"]:
+    by_pattern = {item.name: item for item in held}
+    for name in spec["only"]:
+        if pattern := package_pattern.first_match(name, by_pattern):
+            item = by_pattern[pattern]
             until = f" until {item.expires_at}" if item.expires_at else ""
-            raise Conflict(f"'{item.name}' is held back{until}: {item.reason}", package=item.name)
+            raise Conflict(f"'{name}' is held back{until}: {item.reason}", package=name)
     return hold.with_holds(spec, held)
 
 

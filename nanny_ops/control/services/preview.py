@@ -10,6 +10,7 @@ from dataclasses import fields, replace
 from nanny_ops.control.services import order
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.store import operation as operations
 from nanny_ops.control.store import patch as patches
@@ -77,9 +78,14 @@ def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Dif
     if operations.get(tx, found.as_shown, "patch", [operation.team_id]) is None:
         return None
     # A script reports only what remained of ``only``; which packages an exception had removed is known only here.
-    held = [RemainingPackage(name=hold.name, why="exception", reason=hold.reason) for hold in found.holds]
+    shown, reasons = patches.changes_of(tx, found.as_shown), {hold.name: hold.reason for hold in found.holds}
+    held = [
+        RemainingPackage(name=package.name, why="exception", reason=reasons[pattern])
+        for package in shown
+        if (pattern := first_match(package.name, reasons))
+    ]
     left = found.report.left if found.report is not None else []
-    return find_differences(patches.changes_of(tx, found.as_shown), found.package_list, [*left, *held])
+    return find_differences(shown, found.package_list, [*left, *held])
 
 
 def find_differences(
@@ -110,7 +116,7 @@ def _names(dry: Operation, changes: Sequence[PackageChange], held: Collection[st
         raise Conflict(
             f"{dry.id} shows {len(names)} packages; {MAX_PACKAGES} at most can be named, so order without it."
         )
-    free = [name for name in names if name not in held]
+    free = [name for name in names if not first_match(name, held)]
     if not free:
         raise Conflict(f"All packages that {dry.id} shows are now held back.", package=names[0])
     return free

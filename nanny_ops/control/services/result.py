@@ -11,6 +11,7 @@ import structlog
 
 from nanny_ops.control.services import lease, package, snapshot, unprotected, upkeep
 from nanny_ops.control.services import operation as operations
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store import patch as patches
@@ -265,8 +266,8 @@ def _clean_report(report: PatchReport, operation: Operation) -> dict[str, Any]:
     """Return a report ready to store; scripts know only exclusions, the order knows which of them are exceptions."""
     held = {hold["name"]: hold["reason"] for hold in operation.request.get("holds", ())}
     left = [
-        replace(package, why=EXCEPTION, reason=held[package.name])
-        if package.why == EXCLUDED and package.name in held
+        replace(package, why=EXCEPTION, reason=held[pattern])
+        if package.why == EXCLUDED and (pattern := first_match(package.name, held))
         else package
         for package in report.left
     ]

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
-from fnmatch import fnmatchcase
 from heapq import heappop, heappush
 from typing import Literal
 
@@ -10,6 +9,7 @@ from nanny_ops.control.services import estimate, hold, own_machine
 from nanny_ops.control.services.availability import Availability
 from nanny_ops.control.services.forecast import Forecast, Outlook, Work
 from nanny_ops.control.services.occurrence import Span
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store import package_exception, upkeep
 from nanny_ops.control.store import rollout_plan as store
@@ -103,12 +103,13 @@ class Planner:
             for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
             if self._is_wanted(package)
             and (package.security or not policy.security_only)
-            and not _matches(package, excluded)
+            and not first_match(package.name, excluded)
         ]
 
     def _is_wanted(self, package: PlannedPackage) -> bool:
         if package.name not in self._wanted:
-            self._wanted[package.name] = not self._terms.policy.only or _matches(package, self._terms.policy.only)
+            only = self._terms.policy.only
+            self._wanted[package.name] = not only or first_match(package.name, only) is not None
         return self._wanted[package.name]
 
     def _reboot(
@@ -117,7 +118,11 @@ class Planner:
         if self._terms.reboot == "never" or self.fleet.down_reason(machine) == "stopped":
             return "no"
         patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
-        if self._terms.reboot == "always" or required or any(_matches(item, patterns) for item in packages or ()):
+        if (
+            self._terms.reboot == "always"
+            or required
+            or any(first_match(item.name, patterns) for item in packages or ())
+        ):
             return "yes"
         return "unknown" if packages is None else "no"
 
@@ -179,7 +184,3 @@ def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterato
         if (end := max(start, span.start) + length) <= span.end:
             return end
     return None
-
-
-def _matches(package: PlannedPackage, patterns: Sequence[str]) -> bool:
-    return any(fnmatchcase(package.name.partition(":")[0], pattern) or package.name == pattern for pattern in patterns)

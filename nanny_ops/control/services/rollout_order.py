@@ -8,6 +8,7 @@ from nanny_ops.control.services import order, preview
 from nanny_ops.control.services import patch_option as options
 from nanny_ops.control.services import script as scripts
 from nanny_ops.control.services.capability import APPROVED_PLANS, supports
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.selection import Candidate
 from nanny_ops.control.store.database import Tx
@@ -59,7 +60,7 @@ def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) ->
     if packages is None:
         return child
     excluded = set(options.excluded(child.request))
-    names = [package["name"] for package in packages if package["old_version"] and package["name"] not in excluded]
+    names = [item["name"] for item in packages if item["old_version"] and not first_match(item["name"], excluded)]
     if not names:  # an empty list would mean all; a dry run still reports whether a reboot is required
         return replace(child, request=child.request | {"mode": "dry-run", "protect": "none"})
     if (

@@ -101,15 +101,15 @@ def get_for_download(tx: Tx, script_id: str, caller: Principal, now: datetime) -
 
 
 def for_families(tx: Tx, families: Collection[str]) -> Script:
-    """Return the newest shipped script for the first of these distributions that has one.
+    """Return this release's script for the first of these distributions that has one.
 
     Each is a distribution's name, optionally with a version, ``centos:7.9``. Raises NoScriptForTarget.
     """
     words = [word for family in families for word in family.lower().split()]
     name, reason = script_for(words)
-    for script in store.shipped(tx):
-        if script.name == name:
-            return script
+    own = {script_id for script_id, *_ in shipped_scripts()}  # the newest one depends on the clock and on downgrades
+    if versions := [script for script in store.shipped(tx) if script.name == name]:
+        return next((script for script in versions if script.id in own), versions[0])
     description = ", ".join(sorted(set(words))) or "an unknown system"
     raise NoScriptForTarget(f"{reason or f'No shipped script supports {description}.'} Choose one with script_id.")
 

@@ -9,6 +9,7 @@ from nanny_ops.control.services import end_of_life, hold, order_history, upkeep
 from nanny_ops.control.services.agent import seen_by
 from nanny_ops.control.services.end_of_life import EndOfLife
 from nanny_ops.control.services.order_history import NamedOrder
+from nanny_ops.control.services.package_pattern import first_match
 from nanny_ops.control.services.principal import Person
 from nanny_ops.control.services.upkeep import Assessment
 from nanny_ops.control.store import agent as agents
@@ -38,6 +39,10 @@ class TargetDetail:
     packages: list[Package]
     holds: list[HeldPackage]
     orders: list[NamedOrder]
+
+    def is_held(self, package: str) -> bool:
+        """Return whether one of the holds matches a package."""
+        return first_match(package, [row.package for row in self.holds]) is not None
 
 
 def agent_on(tx: Tx, resource: proxmox.Guest | proxmox.Node) -> Agent | None:

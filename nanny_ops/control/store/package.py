@@ -39,6 +39,13 @@ def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
     return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
 
 
+def names(tx: Tx, team_id: str) -> list[str]:
+    """Return the names of all packages that a team's results have listed."""
+    return list(
+        tx.connection.execute(select(packages.c.name).where(packages.c.team_id == team_id).distinct()).scalars()
+    )
+
+
 def remember(tx: Tx, rows: Collection[Package]) -> None:
     """Store packages of one target, replacing earlier rows."""
     if not rows:

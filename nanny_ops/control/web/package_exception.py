@@ -29,4 +29,5 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
 
 
 def _notice(held: PackageException, state: str) -> str:
-    return f"{held.package} is {state}." + (" Orders that already run are not affected." if held.unreached else "")
+    running = "Orders that already run are not affected." if held.unreached else ""
+    return " ".join(filter(None, (f"{held.package} is {state}.", running, held.hint)))

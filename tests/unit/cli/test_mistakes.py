@@ -95,6 +95,11 @@ def test_a_hold_is_found_by_its_package(run: Run) -> None:
     assert first in run("hold remove nginx").stdout
 
 
+def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
+    assert "'ngnix*' matches no package" in run("hold add 'ngnix*' --reason r").stderr
+    assert "no longer held back" in run("hold remove 'ngnix*'").stdout
+
+
 def test_a_rollout_and_a_token_are_found_by_their_names(run: Run) -> None:
     old = answer(run, "rollout start May --vmid 100 --approvers 1")["id"]
     assert answer(run, "rollout abort May")["id"] == old

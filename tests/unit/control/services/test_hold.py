@@ -18,6 +18,7 @@ from nanny_ops.control.store import operation as rows
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
 from nanny_ops.control.store.package_exception import HeldPackage
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest
@@ -179,3 +180,46 @@ def test_what_an_order_waits_for_is_said(site: Database, now: datetime) -> None:
     assert patch.to_response(row(site, second)).waiting_for == f"{first.id} comes first on lxc:100."
     cancelled = site.write_now(lambda tx: operations.cancel(tx, row(site, second), "r", now))
     assert patch.to_response(cancelled).waiting_for == patch.to_response(row(site, first)).waiting_for == ""
+
+
+def report(site: Database, now: datetime, order: Operation, **more: Any) -> None:
+    begins(site, now, order)
+    said = ResultMetadata(operation_id=order.id, success=True, claim="c", **more)
+    site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, order.id, now))
+
+
+def test_a_pattern_holds_each_package_that_it_matches(site: Database, now: datetime) -> None:
+    dry = placed(site, now, mode="dry-run")
+    changes = [PackageChange(name=name, old_version="1", version="2") for name in ("linux-image-generic", "vim")]
+    report(site, now, dry, package_list=changes)
+    add(site, now, "linux-image-*")
+    with pytest.raises(Conflict, match="'linux-image-generic' is held back"):
+        placed(site, now, only=["linux-image-generic"])
+    order = placed(site, now, as_shown=dry.id)
+    assert (order.request["only"], shown(site, now, order)) == (["vim"], ["linux-image-*"])
+    left = [RemainingPackage(name="linux-image-6.1", version="2", why="excluded")]
+    report(site, now, order, package_list=changes[1:], report=PatchReport(left=left))
+    detail = site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now))
+    assert [(one.name, one.why, one.reason) for one in (*detail.report.left, *detail.differences)] == [
+        (name, "exception", "because of linux-image-*") for name in ("linux-image-6.1", "linux-image-generic")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("package", "hint"),
+    [
+        ("postgresql-16", ""),
+        ("postgres*", ""),
+        ("postgresql", "For all packages whose names begin so, hold 'postgresql*'."),
+        ("PostgreSQL-16", "Did you mean 'postgresql-16'?"),
+        ("postgersql-16", "Did you mean 'postgresql-16'?"),
+        ("zlib*", "Check the name."),
+    ],
+)
+def test_a_hold_that_matches_no_known_package_gets_a_hint(
+    site: Database, now: datetime, package: str, hint: str
+) -> None:
+    change = PackageChange(name="postgresql-16", old_version="1", version="2")
+    report(site, now, placed(site, now, mode="dry-run"), package_list=[change])
+    held = add(site, now, package)
+    assert site.read_now(lambda tx: exceptions.hint(tx, held)).partition("once one does. ")[2] == hint

@@ -118,7 +118,7 @@ def test_a_removed_one_counts_no_more_and_both_are_in_the_audit(site: Database, 
 @pytest.mark.parametrize(
     ("asked", "error"),
     [
-        ({"package": "linux-*"}, ValidationFailed),
+        ({"package": "linux-[56]"}, ValidationFailed),
         ({"package": "-y"}, ValidationFailed),
         ({"scope": "group"}, ValidationFailed),
         ({"tag": "web"}, ValidationFailed),

@@ -1,6 +1,6 @@
 """Scripts: which fits a target, and that an id names one content."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -10,7 +10,9 @@ from nanny_ops.control.store import script as store
 from nanny_ops.control.store import team as teams
 from nanny_ops.control.store.database import Database
 from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.patch_scripts.distribution import SERVED
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import ScriptUpload
 
 PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
@@ -72,3 +74,15 @@ def test_an_added_script_is_never_chosen_by_itself(database: Database, now: date
 def test_what_linux_would_not_run_is_refused(database: Database, now: datetime, content: str) -> None:
     with pytest.raises(ValidationFailed):
         database.write_now(lambda tx: service.add(tx, PERSON, ScriptUpload(name="own", content=content), now))
+
+
+@pytest.mark.parametrize("days", [-1, 1], ids=["stored-before", "stored-by-a-clock-that-was-ahead"])
+def test_after_an_upgrade_the_script_of_this_release_is_chosen(database: Database, now: datetime, days: int) -> None:
+    stored_at = micros(now + timedelta(days=days))
+    former = store.Script(
+        id="apt-former", team_id=None, name="apt", description="", content=b"#!/bin/sh\n", sha256="0" * 64,
+        shipped=True, families=["debian"], created_at=stored_at,
+    )  # fmt: skip
+    database.write_now(lambda tx: store.add(tx, former))
+    database.write_now(lambda tx: service.ship(tx, now))
+    assert database.read_now(lambda tx: service.for_families(tx, ["debian"])).content == assembled("apt.sh")

@@ -17,7 +17,7 @@ options:
     description: Additional arguments of the script. They are split like shell words, but no shell runs them.
     type: str
   exclude:
-    description: Packages to leave unchanged.
+    description: Packages to leave unchanged, by name or by a pattern with C(*) and C(?).
     type: list
     elements: str
   only:

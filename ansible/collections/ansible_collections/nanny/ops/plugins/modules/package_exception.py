@@ -20,7 +20,7 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
 options:
   package:
-    description: The name of the package.
+    description: The name of the package, or a pattern with C(*) and C(?). It need not be installed.
     type: str
     required: true
   state:

@@ -30,7 +30,7 @@ options:
     choices: [apply, dry-run]
     default: apply
   exclude:
-    description: Packages to leave unchanged.
+    description: Packages to leave unchanged, by name or by a pattern with C(*) and C(?).
     type: list
     elements: str
     default: []
