@@ -133,6 +133,24 @@ def test_the_page_leads_to_a_patched_guest(testbed: Testbed, administrator: Admi
     assert not administrator.waiting, "a command still waits when the page ends"
     version = ["pct", "exec", str(GUEST), "--", "dpkg-query", "--show", "--showformat=${Version}", "nanny-demo-web"]
     assert testbed.machines[NODE].must(*version) == "1.1-1"
+    forecast_follows_the_second_token(testbed.machines[NODE], administrator.terminals[PLANE])
+
+
+def forecast_follows_the_second_token(node: SystemdMachine, plane: Terminal) -> None:
+    """The page makes no token for jobs, and a schedule says so until the helper has one that may make snapshots."""
+    plane.type("nanny-ops window add night --cron '0 2 1 1 *' --duration 2h --time-zone UTC", "")
+    terms = f"--window night --vmid {GUEST} --apply --protect prefer-snapshot --reboot if-required"
+    said = plane.type(f"nanny-ops schedule add web {terms}", "")
+    assert ("no API token for jobs" in said, "does not allow" in said) == (True, False), said
+    node.must("pveum", "user", "add", "nanny-job@pve")
+    node.must("pveum", "acl", "modify", "/", "--users", "nanny-job@pve", "--roles", "PVEAuditor")
+    printed = node.must("pveum", "user", "token", "add", "nanny-job@pve", "agent", "--privsep", "0")
+    token = f"nanny-job@pve!agent={re.findall('[0-9a-f-]{36}', printed)[-1]}"
+    node.run(["install", "-m", "600", "/dev/stdin", "/etc/nanny-ops/pve-job-token"], stdin=token.encode())
+    node.must("systemctl", "stop", "nanny-agent-helper")
+    ends = time.monotonic() + FIRST_REPORT  # on a busy machine the agent answers later than a request waits
+    while "lacks VM.Snapshot" not in (said := plane.type("nanny-ops schedule change web --reboot always", "")):
+        assert time.monotonic() < ends, said
 
 
 def test_status_says_why_proxmox_is_not_read(testbed: Testbed) -> None:
