@@ -51,6 +51,7 @@ class RawOptions(patch_run.RawOptions):
     restart_containers: option.RestartContainers = False
     with_local_disks: option.WithLocalDisks = False
     allow_downtime: option.AllowDowntime = False
+    allow_quorum_loss: option.AllowQuorumLoss = False
     ignore_services: option.IgnoreServices = False
     service_tag: Annotated[
         patch_run.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
@@ -96,7 +97,7 @@ def run(
     with connect() as client:
         started = client.start_maintenance(request, key=str(uuid.uuid4()))
         if watch or not apply:
-            view.follow(client, started.id, as_json=typed.as_json)
+            view.follow(client, started.id, as_json=typed.as_json, new=True)
         elif typed.as_json:
             show_one(asdict(started), as_json=True)
         else:
@@ -171,6 +172,7 @@ def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
         "until": typed.until,
+        **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),  # an older control plane refuses the field
         **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

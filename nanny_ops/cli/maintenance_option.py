@@ -15,6 +15,14 @@ WithLocalDisks = Annotated[
 AllowDowntime = Annotated[
     bool, typer.Option("--allow-downtime", help="Allow downtime of guests that cannot move.", rich_help_panel=PANEL)
 ]
+AllowQuorumLoss = Annotated[
+    bool,
+    typer.Option(
+        "--allow-quorum-loss",
+        help="Reboot one of two nodes; meanwhile the other cannot start, change or back up guests. Refused with HA.",
+        rich_help_panel=PANEL,
+    ),
+]
 IgnoreServices = Annotated[
     bool, typer.Option("--ignore-services", help="Let members of a service be down together.", rich_help_panel=PANEL)
 ]

@@ -59,17 +59,23 @@ def show_maintenance(found: Maintenance, *, as_json: bool) -> None:
     _table([{"node": node.name, "gate": g.name, "state": g.state, "reason": g.reason} for node, g in own_reason])
 
 
-def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed") -> None:
+def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed", new: bool = False) -> None:
     """Print each step until the maintenance stops; the exit code is 1 unless it is then in the ``wanted`` state.
 
-    With ``as_json`` each change is the whole maintenance on one line; a plan is printed once, at its end.
+    With ``as_json`` each change is the whole maintenance on one line; a plan is printed once, at its end. The stream
+    begins with the history, which is printed only for a ``new`` maintenance.
     """
     found, shown = client.maintenance(key), None
+    said = ""
     try:
         for name, data in client.watch("orders", key, _lost) if found.state in ACTIVE else ():
-            if name == "status" and data["status"] == "running" and data["reason"] and not as_json:
-                typer.echo(printable(data["reason"]), err=True)
             found = client.maintenance(key)
+            if new:
+                reason = data["reason"] if name == "status" and data["status"] == "running" else ""
+            else:
+                reason = found.reason if found.state in ACTIVE else ""
+            if reason not in ("", said) and not as_json:
+                typer.echo(printable(said := reason), err=True)
             if found.state not in ACTIVE:
                 break
             if as_json and found != shown and not _is_plan(found):

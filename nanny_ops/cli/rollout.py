@@ -95,12 +95,16 @@ def show_rollout(
     watch: Watch = False,
     as_json: AsJson = False,
 ) -> None:
-    """Show a rollout with its rings and failures."""
+    """Show a rollout with its rings and failures, and the plan if that awaits approval."""
     with connect() as client:
         if its_plan:
             rollout_view.show_plan(client.rollout_plan(rollout), as_json=as_json)
-        else:
-            _report(client, client.rollout(rollout), watch=watch, as_json=as_json)
+            return
+        found = client.rollout(rollout)
+        if found.state == "awaiting_approval" and not as_json:
+            rollout_view.show_plan(client.rollout_plan(rollout), as_json=False)
+            print()
+        _report(client, found, watch=watch, as_json=as_json)
 
 
 @app.command("targets")

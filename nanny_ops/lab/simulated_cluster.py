@@ -62,6 +62,7 @@ class SimulatedCluster:
         return ClusterReading(
             node=node,
             votes=Votes(expected=size, total=len(online), needed=size // 2 + 1, own=1) if size > 1 else None,
+            has_ha=any(fields.get("ha") for fields in self.unusual.values()),
             gates=list(gates.values()),
             peers=[
                 DrainPeer(name=name, cpus=32, memory=256 * GIB, memory_used=places.count(name) * GIB)

@@ -163,6 +163,8 @@ class ClusterReading:
     guests: Annotated[list[DrainGuest], MaxLen(2 * MAX_GUESTS)]
     #: Whether the HA manager moves guests to nodes with less load; read only if a guest is managed.
     rebalancing: bool = False
+    #: Whether HA manages any guest of the cluster; read only if it cannot spare this node's votes, null if unknown.
+    has_ha: bool | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

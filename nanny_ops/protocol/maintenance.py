@@ -34,6 +34,8 @@ class MaintenanceOptions:
     with_local_disks: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False
+    #: Let a cluster that cannot spare a vote, as one of two nodes, lose quorum during each reboot; refused with HA.
+    allow_quorum_loss: bool = False
     #: Let members of one service be down at the same time.
     ignore_services: bool = False
     #: How long a gate or an agent is waited for before the maintenance halts.

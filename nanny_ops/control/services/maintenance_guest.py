@@ -2,6 +2,7 @@
 
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
+from nanny_ops.control.services import own_machine
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
@@ -38,9 +39,33 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     stopped = {guest.vmid for guest in plan.started_by_boot(reading, interrupted) if rebooting}
     node.kept_stopped = sorted(stopped.union(node.kept_stopped) - {guest.vmid for guest in node.guests})
     node.notes = [*dict.fromkeys([*node.notes, *([plan.OUTDATED] if outdated else plan.notes(node, reading))])]
+    if rebooting and run.request.allow_quorum_loss and plan.loses_quorum(reading) and reading.has_ha is False:
+        node.notes.append(plan.QUORUM_LOSS)
+    own_notes, stranded = _control_plane(run, node, reading)
+    node.notes = [*dict.fromkeys([*node.notes, *own_notes])]
+    gates[-1] = plan.join(gates[-1], gate("guests", stranded, "failed"))
     node.estimate_seconds = orders.remaining_seconds(run, node)
     try:
         orders.draft(run, node, "evacuate")
     except Conflict as error:
         gates[-1] = gate("guests", [error.message], "failed")
     return gates
+
+
+def _control_plane(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> tuple[list[str], list[str]]:
+    """Return what the plan means for the control plane, and why it would not come back from the reboot."""
+    agent, rebooting = orders.agent_of(run, node), run.request.reboot != "never"
+    own = {guest.vmid: guest for guest in own_machine.guests(run.tx, agent.team_id, [agent.cluster_pk or agent.id])}
+    notes, stranded = [own_machine.NODE] if rebooting and own_machine.is_host(agent) else [], []
+    methods, outdated = {guest.vmid: guest.method for guest in node.guests}, orders.is_outdated(run, node)
+    for guest in (guest for guest in plan.running_here(reading) if guest.vmid in own):
+        text, stays = f"The control plane runs in guest {guest.vmid}", methods.get(guest.vmid) in ("stay", "blocked")
+        if stays and rebooting:
+            notes.append(f"{text}, and does not answer during the reboot.")
+            if not (own[guest.vmid].body.get("onboot") if outdated else guest.onboot):
+                stranded.append(f"{text}, which nothing would start after the reboot; set its option onboot.")
+        elif not stays and guest.kind == "lxc":
+            notes.append(f"{text}, and does not answer while that moves. The maintenance then goes on by itself.")
+        else:
+            notes.append(f"{text}, which keeps running.")
+    return notes, stranded

@@ -44,7 +44,8 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> Operati
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
     child = order.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
-    guard = {"keep_quorum": True} if step == "reboot" else {}  # the node counts the votes once more
+    # The node counts the votes once more.
+    guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss} if step == "reboot" else {}
     return replace(child, batch_id=parent.id, request={**child.request, **guard})
 
 

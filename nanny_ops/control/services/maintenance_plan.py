@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from nanny_ops.control.services.maintenance_obstacle import free_memory, local_disks, obstacle, shortfall, space
-from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, Votes, gate
+from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
 
 #: Gates that the agent evaluates; one that it does not report is unknown.
@@ -14,13 +14,18 @@ OUTDATED = (
     "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
     "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
 )
+QUORUM_LOSS = (
+    "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
+    "backed up. If this node does not come back, that lasts until you run 'pvecm expected 1' there."
+)
 
 
-def cluster_gates(reading: ClusterReading) -> list[Gate]:
+def cluster_gates(reading: ClusterReading, *, rebooting: bool = True, allow_quorum_loss: bool = False) -> list[Gate]:
     """Return the gates that must be open at every step."""
     found = {item.name: item for item in reading.gates}
     missing = ["The agent has not reported it."]
-    return [_quorum(reading.votes), *(found.get(name) or gate(name, missing, "unknown") for name in REPORTED)]
+    quorum = _quorum(reading, rebooting=rebooting, allow_loss=allow_quorum_loss)
+    return [quorum, *(found.get(name) or gate(name, missing, "unknown") for name in REPORTED)]
 
 
 def running_here(reading: ClusterReading) -> list[DrainGuest]:
@@ -161,13 +166,27 @@ def _span(seconds: int) -> str:
     return f"{seconds} s" if seconds < 120 else f"{round(seconds / 60)} min"
 
 
-def _quorum(votes: Votes | None) -> Gate:
-    if votes is None:
+def loses_quorum(reading: ClusterReading) -> bool:
+    """Return whether a reboot of the node costs quorum even if all other votes are present."""
+    return (votes := reading.votes) is not None and votes.expected - votes.own < votes.needed
+
+
+def _quorum(reading: ClusterReading, *, rebooting: bool, allow_loss: bool) -> Gate:
+    if (votes := reading.votes) is None:
         return Gate(name="quorum", reason="The node is in no cluster.")
     count = f"Quorum needs {votes.needed} votes, and the cluster has {votes.total - votes.own} without this node"
-    if votes.expected - votes.own < votes.needed:
-        return gate("quorum", [f"{count}; add a node or a QDevice."], "failed")
-    return Gate(name="quorum", state="ok" if votes.total - votes.own >= votes.needed else "waiting", reason=f"{count}.")
+    if not loses_quorum(reading):
+        spare = votes.total - votes.own >= votes.needed
+        return Gate(name="quorum", state="ok" if spare else "waiting", reason=f"{count}.")
+    if rebooting and not (allow_loss and reading.has_ha is False):
+        other = {
+            False: f"Or use --allow-quorum-loss. {QUORUM_LOSS}",
+            True: "--allow-quorum-loss is refused, since a node with HA guests resets itself without quorum.",
+            None: "--allow-quorum-loss needs a newer agent, which reports whether HA is in use.",
+        }[reading.has_ha]
+        return gate("quorum", [f"{count}; add a node or a QDevice, or patch with --reboot never.", other], "failed")
+    missing = f"Only {votes.total} of {votes.expected} votes are present."
+    return gate("quorum", [missing] if votes.total < votes.expected else [])
 
 
 def _bundles(reading: ClusterReading) -> list[list[DrainGuest]]:

@@ -11,14 +11,15 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from nanny_ops.control.services import kernel, order, package
 from nanny_ops.control.services import maintenance_guest as guests
 from nanny_ops.control.services import maintenance_member as members
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
 from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import package
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
 from nanny_ops.control.store import maintenance as store
+from nanny_ops.control.store import operation as order_store
 from nanny_ops.control.store import patch as patches
 from nanny_ops.control.store import rollout as rollouts
 from nanny_ops.control.store.operation import Operation
@@ -127,7 +128,9 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         else max(MAX_READING_AGE, timedelta(seconds=run.request.wait_seconds))
     )
     expires = min(run.now + wait, latest or run.now + wait)
-    child = operations.create(run.tx, replace(orders.draft(run, node, node.step), expires_at=micros(expires)))
+    child = replace(orders.draft(run, node, node.step), expires_at=micros(expires))
+    once = node.step in ("patch", "reboot")  # the other steps read, or do only what is still to be done
+    child = order.place_step(run.tx, child, node.agent_id, run.now) if once else operations.create(run.tx, child)
     run.progress.child_id = node.orders[node.step] = child.id
     node.state, node.drained = "running", node.drained or node.step == "evacuate"
     if not run.progress.retry_at:
@@ -161,10 +164,15 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation)
 
 
 def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    report = (patches.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
     if child.kind == "patch":
         node.package_count = (child.result or {}).get("package_count")
-        node.reboot_required = (patches.report_of(run.tx, child.id) or {}).get("reboot_required")
+        node.reboot_required = report.get("reboot_required")
+    only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
     match node.step:
+        case "scan" if only_reboot and (futile := kernel.futile_reason(run.tx, child, report)):
+            node.guests, node.kept_stopped, node.notes = [], [], []
+            run.finish_node(node, "failed", futile)
         case "scan" if run.dry:
             closed = _describe(node.gates)
             run.finish_node(node, "failed" if closed else "done", closed)
@@ -198,7 +206,9 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         _wait(run, node, "The reading of the cluster is too old.")
         return
     reading = msgspec.convert(body, ClusterReading)
-    node.gates = [*plan.cluster_gates(reading), *guests.update(run, node, reading), members.evaluate_gate(run, node)]
+    rebooting, allow_loss = run.request.reboot != "never", run.request.allow_quorum_loss
+    cluster = plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
+    node.gates = [*cluster, *guests.update(run, node, reading), members.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
     if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))
@@ -245,10 +255,20 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
         case "settle":
             run.go(node, "restore")
         case _ if node.patched and not orders.needs_reboot(run, node):
-            run.finish_node(node, "done", node.reason)
+            _finish_patched(run, node)
         case _:
             left = "The reboot was left out." if node.patched else "The patch was not completed."
             run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
+
+
+def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    """End a node that has its guests back; it is done only if it runs the kernel that it was rebooted for."""
+    reboot = order_store.find(run.tx, node.orders["reboot"]) if node.rebooted else None
+    state, problem = kernel.verify(orders.agent_of(run, node), reboot)
+    if state == "unknown" and not run.progress.aborted_by:
+        _wait(run, node, problem)
+    else:
+        run.finish_node(node, "failed" if state == "failed" else "done", f"{problem} {node.reason}".strip())
 
 
 def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:

@@ -22,13 +22,15 @@ NODE = "The control plane runs on this node, and does not answer during its rebo
 def guests(tx: Tx, team_id: str, scopes: Collection[str]) -> list[Guest]:
     """Return the control plane's guests in these clusters or standalone nodes."""
     macs = interface.mac_addresses()
-    return [guest for guest in store.guests_naming(tx, team_id, scopes, macs, TAG) if _is_own(guest, macs)]
+    key = "own guests", team_id, *sorted(scopes)
+    named = tx.found(key, lambda: store.guests_naming(tx, team_id, scopes, macs, TAG))
+    return [guest for guest in named if _is_own(guest, macs)]
 
 
 def places(tx: Tx, team_id: str, targets: Collection[Candidate]) -> set[Place]:
     """Return the control plane's guests in the clusters of some targets."""
-    scopes = {target.place[0] for target in targets if target.guest is not None}
-    return {(guest.scope, f"{guest.kind}:{guest.vmid}") for guest in guests(tx, team_id, scopes)} if scopes else set()
+    own = guests(tx, team_id, {target.place[0] for target in targets})
+    return {(guest.scope, f"{guest.kind}:{guest.vmid}") for guest in own}
 
 
 def warnings(tx: Tx, team_id: str, targets: Collection[Candidate]) -> dict[Place, str]:

@@ -25,9 +25,12 @@ def read(cluster: ClusterAccess, also: Collection[int], journal: Journal | None 
     guests = [guest for guest in guests if guest.running or guest.onboot or guest.vmid in also]
     peers = [_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])]
     peers = [_with_software(cluster, peer, guests) for peer in peers]
+    votes = read_votes(cluster)
+    indispensable = votes is not None and votes.expected - votes.own < votes.needed
     return ClusterReading(
         node=cluster.node,
-        votes=read_votes(cluster),
+        votes=votes,
+        has_ha=bool(ha_status.read(cluster.api).resources) if indispensable else None,
         gates=read_gates(cluster),
         peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
         guests=guests,

@@ -29,7 +29,9 @@ def test_plan_start_approve_abort(monkeypatch: pytest.MonkeyPatch) -> None:
     key = json.loads(run(f"start May {options} --plan {digest} --json"))["id"]
     assert digest[:12] in run(f"approve {key}", "n\n", code=1)
     assert "May" in run("list --state awaiting_approval")
+    assert digest[:12] in run(f"show {key}")
     assert "1 running" in run(f"approve {key}", "y\n")
+    assert "Ring web1: 4 at a time" not in run(f"show {key}")
     assert "Aborted by" in run(f"abort {key}")
     assert run(f"targets {key}").count("skipped") == 2
 

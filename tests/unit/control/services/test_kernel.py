@@ -11,7 +11,7 @@ from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import Job
-from tests.unit.control.services.maintenance_site import Nodes
+from tests.unit.control.services.maintenance_site import CHANGES, HOMES, Nodes
 
 OLD, NEW = "6.14.8-2-pve", "6.17.2-1-pve"
 
@@ -55,3 +55,12 @@ def test_a_rollout_fails_the_host_once_and_then_leaves_out_its_reboot(site: Kern
         assert [targets[name].state for name in site.cluster.nodes] == [state, "succeeded", "succeeded"]
         assert text in targets["pve1"].reason
     assert sorted(site.begun("reboot")) == site.cluster.nodes
+
+
+def test_a_maintenance_fails_the_node_with_its_guests_back_and_does_not_drain_it_again(site: Kernels) -> None:
+    for text in (f"runs the kernel {OLD}, not {NEW}", "not rebooted again"):
+        site.patch("pve1", "pve2")
+        ended = site.after()
+        assert ([node.state for node in ended.nodes], ended.state) == (["failed", "done"], "failed")
+        assert text in ended.reason
+    assert (site.changes("pve1"), site.cluster.guests) == (CHANGES, HOMES)

@@ -69,3 +69,9 @@ def test_guests_of_a_standalone_node_need_consent() -> None:
 @pytest.mark.rows("F17")
 def test_a_gate_that_was_not_reported_is_unknown() -> None:
     assert [gate.state for gate in cluster_gates(READING)] == ["ok", *["unknown"] * 5]
+
+
+def test_an_agent_that_says_nothing_of_ha_may_not_cost_quorum() -> None:
+    two = replace(READING, votes=Votes(expected=2, total=2, needed=2, own=1))
+    found = cluster_gates(two, allow_quorum_loss=True)[0]
+    assert (found.state, "needs a newer agent" in found.reason) == ("failed", True)

@@ -113,3 +113,28 @@ def test_maintenances_and_rollouts_of_a_cluster_take_turns(nodes: Nodes) -> None
     nodes.patch("pve2")
     assert nodes.after().outcome == "ok"
     assert nodes.changes() in ([*CHANGES, "apply", *CHANGES], [*CHANGES, *CHANGES, "apply"])
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_two_nodes_are_patched_without_a_reboot_while_both_are_up(nodes: Nodes) -> None:
+    nodes.cluster.nodes.remove("pve3")
+    nodes.cluster.offline.add("pve2")
+    nodes.patch("pve1", "pve2", reboot="never")
+    assert "Only 1 of 2 votes" in nodes.after(400).reason
+    nodes.cluster.offline.clear()
+    assert (nodes.after().outcome, nodes.changes()) == ("ok", ["evacuate", "apply", "restore"] * 2)
+
+
+@pytest.mark.parametrize("managed", [False, True])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_one_of_two_nodes_is_rebooted_on_request_but_not_with_ha(nodes: Nodes, managed: bool) -> None:
+    nodes.cluster.nodes.remove("pve3")
+    nodes.cluster.unusual[101] = {"ha": managed}  # on the other node
+    nodes.patch("pve1", allow_quorum_loss=True)
+    ended = nodes.after()
+    if managed:
+        assert (ended.outcome, nodes.changes(), "resets itself" in ended.reason) == ("blocked", [], True)
+    else:
+        assert (ended.outcome, nodes.changes()) == ("ok", CHANGES)
+        assert "none can be started" in " ".join(ended.nodes[0].notes)
+        assert [job.order.request["allow_quorum_loss"] for job in nodes.jobs if job.kind == "reboot"] == [True]

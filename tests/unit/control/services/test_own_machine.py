@@ -7,9 +7,10 @@ from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest
 from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.unit.control.services.batch_site import PERSON
+from tests.unit.control.services.maintenance_site import Nodes, nodes
 from tests.unit.control.services.rollout_site import CANARY, sim
 
-__all__ = ["sim"]
+__all__ = ["nodes", "sim"]
 MAC = "BC:24:11:00:00:6E"
 
 
@@ -68,3 +69,23 @@ def test_it_stays_the_canary_if_there_is_no_other(sim: SimulatedFleet) -> None:
     sim.start(rings=CANARY)
     sim.run()
     assert sim.begun()[0] == "test"
+
+
+@pytest.mark.parametrize(
+    ("guest", "outcome", "text"),
+    [
+        ({}, "ok", "which keeps running"),
+        ({"kind": "lxc"}, "ok", "does not answer while that moves"),
+        ({"local_resources": ["usb0"], "onboot": True}, "ok", "does not answer during the reboot"),
+        ({"local_resources": ["usb0"]}, "blocked", "nothing would start after the reboot"),
+    ],
+)
+def test_a_maintenance_names_it_and_does_not_leave_it_down(
+    nodes: Nodes, guest: dict[str, object], outcome: str, text: str
+) -> None:
+    nodes.report("web1", tags="nanny-ops")
+    nodes.cluster.unusual[100] = guest
+    nodes.patch("pve1", "pve2", restart_containers=True, allow_downtime=True)
+    ended = nodes.after()
+    assert (ended.outcome, ended.nodes[1].notes) == (outcome, [])
+    assert text in " ".join([ended.reason, *ended.nodes[0].notes])

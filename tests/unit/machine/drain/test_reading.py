@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.lab.pve.state.access import Grant
+from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.machine.drain.reading import read
 from nanny_ops.protocol.drain import Votes
 from tests.unit.machine.drain.node import Node, node
@@ -46,3 +47,13 @@ def test_cpus_are_compared_for_a_vm_that_uses_all_features(node: Node, monkeypat
         assert [peer.name for peer in read(node, []).peers if peer.lesser_cpu] == lesser
     cpus["pve3"] = ("B", "sse avx avx2")
     assert not any(peer.lesser_cpu for peer in read(node, []).peers)
+
+
+def test_two_nodes_say_whether_ha_is_in_use(node: Node) -> None:
+    assert read(node, []).has_ha is None
+    for guest in node.state.list_guests(node="pve3"):
+        del node.state.guests[guest.vmid]
+    del node.state.nodes["pve3"]
+    assert read(node, []).has_ha is False
+    node.state.ha["ct:102"] = HaResource("ct:102")
+    assert read(node, []).has_ha is True

@@ -96,5 +96,6 @@ def test_an_estimate_reads_guests_and_their_patch_status_once(site: Site) -> Non
     statements: list[str] = []
     event.listen(site.database._reading, "before_cursor_execute", lambda *call: statements.append(call[2]))
     assert site.call("patch_estimate", packages=["openssl"]).rows
-    reads = [text for text in statements if "EXISTS" not in text]  # that one asks who still reports a guest
+    # These load no list of guests: they ask who still reports one, for the control plane's own, and for VMs' systems.
+    reads = [text for text in statements if not any(word in text for word in ("EXISTS", "LIKE", "AS system"))]
     assert [sum(f"FROM {table}" in text for text in reads) for table in ("guests", "upkeep")] == [1, 1]

@@ -61,6 +61,9 @@ options:
       allow_downtime:
         description: Let guests stay that cannot move.
         type: bool
+      allow_quorum_loss:
+        description: Reboot one of two nodes, although the other has no quorum meanwhile. Refused with HA.
+        type: bool
       ignore_services:
         description: Let members of a service be down together.
         type: bool
@@ -119,6 +122,7 @@ MAINTENANCE = {
     "restart_containers": {"type": "bool"},
     "with_local_disks": {"type": "bool"},
     "allow_downtime": {"type": "bool"},
+    "allow_quorum_loss": {"type": "bool"},
     "ignore_services": {"type": "bool"},
     "wait_seconds": {"type": "int"},
     "migration_timeout_seconds": {"type": "int"},
