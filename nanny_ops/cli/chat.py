@@ -33,7 +33,7 @@ FULL_ID_LENGTH, SHORT_ID_LENGTH, SEARCHED = 39, 15, 1000
 PIPE_CAP = 4 * 1024 * 1024
 InThread = Annotated[str, typer.Option("--thread", metavar="THREAD", help="Continue this conversation.")]
 Continue = Annotated[bool, typer.Option("--continue", "-c", help="Continue the latest conversation.")]
-ThreadId = Annotated[str, typer.Argument(metavar="THREAD", help="Conversation id or unique id prefix.")]
+ThreadId = Annotated[str, typer.Argument(metavar="THREAD", help="Title, id or unique id prefix.")]
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="The run that has proposed the actions.")]
 Steps = Annotated[list[str] | None, typer.Argument(metavar="STEP...", help="Only these steps of the plan.")]
 Reason = Annotated[str, typer.Option(help="Reason, recorded in the audit log.")]
@@ -255,10 +255,12 @@ def _find_thread(client: Client, typed: str, *, latest: bool = False) -> str:
         if not (used := [thread for thread in client.threads() if thread.message_count]):
             raise NotFound("You have no conversation yet; leave out --continue.")
         return max(used, key=lambda thread: thread.updated_at or 0).id
-    if len(typed) in {0, FULL_ID_LENGTH}:
+    if not typed or (len(typed) == FULL_ID_LENGTH and typed.lower().startswith("thread_")):
         return typed.lower()
     beginning = "thread_" + typed.lower().removeprefix("thread_")
-    found = [thread.id for thread in client.threads(SEARCHED, archived=True) if thread.id.startswith(beginning)]
+    known = client.threads(SEARCHED, archived=True)
+    found = [thread.id for thread in known if thread.title == typed]
+    found = found or [thread.id for thread in known if thread.id.startswith(beginning)]
     if len(found) != 1:
         problem = f"{len(found)} conversations begin with" if found else "There is no conversation"
         raise NotFound(f"{problem} '{printable(typed)}'; see 'nanny-ops chat list'.")

@@ -1,13 +1,15 @@
 """Blackouts: date ranges, public holidays and events of calendars, in which no window opens."""
 
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from functools import lru_cache
+from itertools import accumulate
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from nanny_ops.control.services.local_time import LAST_YEAR, to_instant
-from nanny_ops.control.store.window import START, Calendar
+from nanny_ops.control.store.window import Calendar
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.window import Blackouts, DateRange
@@ -22,6 +24,25 @@ class Blackout(NamedTuple):
     end: datetime
 
 
+class BlackoutCalendar:
+    """Finds the event that overlaps a time without trying each: thousands of starts may ask."""
+
+    def __init__(self, calendar: Calendar) -> None:
+        """Index the events, which are ordered by their starts."""
+        self._calendar = calendar
+        self._latest_ends = list(accumulate((max(ends, begins + 1) for begins, ends, _ in calendar.events), max))
+
+    def find(self, since: int, until: int) -> Blackout | None:
+        """Return the first event that overlaps this time, in microseconds; what is not known blocks too."""
+        first, known_until = bisect_right(self._latest_ends, since), self._calendar.known_until
+        for begins, ends, summary in self._calendar.events[first : first + 1]:
+            if begins < until:
+                return Blackout(f"Blackout in a calendar: {summary or 'an event'}.", from_micros(ends))
+        if until > known_until:
+            return Blackout(f"A calendar is unknown after {from_micros(known_until):%F}.", FOREVER)
+        return None
+
+
 def check(blackouts: Blackouts, year: int) -> None:
     """Raise ValidationFailed for an invalid date range or country."""
     for dates in blackouts.dates:
@@ -33,23 +54,14 @@ def check(blackouts: Blackouts, year: int) -> None:
 
 
 def find(
-    blackouts: Blackouts, calendars: Sequence[Calendar], zone: ZoneInfo, start: datetime, end: datetime
+    blackouts: Blackouts, calendars: Sequence[BlackoutCalendar], zone: ZoneInfo, start: datetime, end: datetime
 ) -> Blackout | None:
     """Return a blackout that overlaps the time from ``start`` up to ``end``."""
     first, last = start.astimezone(zone).date(), (end - timedelta.resolution).astimezone(zone).date()
     for reason, day in _days(blackouts, first, last):
         midnight = datetime.combine(min(day, FOREVER.date()) + timedelta(days=1), time())
         return Blackout(reason, to_instant(midnight, zone))
-    since, until = micros(start), micros(end)
-    for calendar in calendars:
-        for begins, ends, summary in () if calendar.position == START else calendar.events:
-            if begins >= until:  # they are in order
-                break
-            if since < max(ends, begins + 1):
-                return Blackout(f"Blackout in a calendar: {summary or 'an event'}.", from_micros(ends))
-        if until > calendar.known_until:
-            return Blackout(f"A calendar is unknown after {from_micros(calendar.known_until):%F}.", FOREVER)
-    return None
+    return next(filter(None, (calendar.find(micros(start), micros(end)) for calendar in calendars)), None)
 
 
 def _days(blackouts: Blackouts, first: date, last: date) -> Iterator[tuple[str, date]]:

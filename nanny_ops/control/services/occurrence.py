@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from nanny_ops.control.services import blackout, local_time
-from nanny_ops.control.services.blackout import Blackout
+from nanny_ops.control.services.blackout import Blackout, BlackoutCalendar
 from nanny_ops.control.services.calendar_event_rule import CalendarEventRule, is_calendar_event
 from nanny_ops.control.store import window as store
 from nanny_ops.control.store.database import Tx
@@ -63,6 +63,7 @@ class Occurrences:
         self.window, self.zone = window, local_time.find_zone(window.time_zone)
         self._events = next((item.events for item in calendars if item.position == START), [])
         self.calendars = calendars
+        self._blocking = [BlackoutCalendar(item) for item in calendars if item.position != START]
         share = int.from_bytes(hashlib.sha256(window.name.encode()).digest()[:8])
         self._delay = timedelta(seconds=share % (window.jitter_seconds + 1))
         self._duration = timedelta(seconds=window.duration_seconds)
@@ -125,7 +126,7 @@ class Occurrences:
 
     def find_blackout(self, start: datetime, end: datetime) -> Blackout | None:
         """Return a blackout of the window that overlaps this time."""
-        return blackout.find(self.window.blackouts, self.calendars, self.zone, start, end)
+        return blackout.find(self.window.blackouts, self._blocking, self.zone, start, end)
 
     def to_response(self, span: Span) -> Occurrence:
         """Return an occurrence as the API shows it."""

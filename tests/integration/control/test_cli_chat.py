@@ -41,6 +41,8 @@ def test_a_conversation_is_continued_listed_shown_and_archived() -> None:
         f"> {QUESTION}",
         "> Hello",
     ]
+    title = next(row["title"] for row in json.loads(run("chat", "list", "--json").stdout) if short in row["id"])
+    assert "> Hello" in run("chat", "show", title).stdout
     run("chat", "archive", short)
     assert "archived" in run("chat", "--thread", short, typed="Hello\n", code=1).stderr
 

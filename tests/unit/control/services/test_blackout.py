@@ -1,11 +1,14 @@
 """Blackouts suppress each occurrence that touches them."""
 
 from datetime import datetime
+from itertools import combinations
 from typing import Any
 
 import pytest
 
 from nanny_ops.control.services import window
+from nanny_ops.control.services.blackout import BlackoutCalendar
+from nanny_ops.control.store.window import Calendar
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import parse_stamp
 from tests.unit.control.services.schedule_site import checked
@@ -45,3 +48,12 @@ def test_a_long_blackout_is_jumped_over(now: datetime) -> None:
 def test_refused(blackouts: dict[str, Any], advice: str) -> None:
     with pytest.raises(ValidationFailed, match=advice):
         checked(cron="0 2 25 12 *", blackouts=blackouts)
+
+
+def test_the_index_of_a_calendar_finds_what_trying_each_event_finds() -> None:
+    events = [(2, 9, "long"), (3, 4, "within"), (11, 11, "instant"), (13, 15, "a"), (14, 18, "b")]
+    indexed = BlackoutCalendar(Calendar(position=1, events=events, known_until=99))
+    for since, until in combinations(range(21), 2):
+        first = [title for begins, ends, title in events if begins < until and since < max(ends, begins + 1)][:1]
+        found = indexed.find(since, until)
+        assert ([found.reason] if found else []) == [f"Blackout in a calendar: {title}." for title in first]
