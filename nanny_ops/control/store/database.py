@@ -84,6 +84,7 @@ class Database:
     #: Signs the head of the audit log.
     seal: bytes = field(default=b"", repr=False)
     _queue: "queue.SimpleQueue[_Work | None]" = field(default_factory=queue.SimpleQueue)
+    _started: bool = False
     _closed: bool = False
     #: The last fault of the storage, and its monotonic time.
     _fault: tuple[str, float] = ("", 0.0)
@@ -111,6 +112,7 @@ class Database:
     def start(self) -> None:
         """Begin to accept writes and, on PostgreSQL, to listen for commits of other processes."""
         self._writer.start()
+        self._started = True
         if not self.sqlite:
             threading.Thread(target=self._listen_forever, name="store-listen", daemon=True).start()
             self._listen_attempted.wait(LISTEN_TIMEOUT)
@@ -132,7 +134,7 @@ class Database:
     async def read(self, run: Callable[[Tx], T]) -> T:
         """Run a function on a consistent snapshot, then its deferred writes. Raises Unavailable if either fails."""
         loop = asyncio.get_running_loop()
-        if not self._writer.is_alive():  # before the start nobody would take a write from the queue
+        if not self._started:  # nobody would take a write from the queue
             return await loop.run_in_executor(self._readers, self.read_now, run)
         outcome, deferred = await loop.run_in_executor(self._readers, self._read, run)
         for write in deferred:
