@@ -3,7 +3,9 @@
 import asyncio
 import selectors
 import threading
+from collections import defaultdict
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -88,18 +90,27 @@ class VirtualTicks:
 
     ticks: list[Tick]
     _tasks: list[asyncio.Task[None]] = field(default_factory=list)
+    _wanted: defaultdict[str, asyncio.Event] = field(default_factory=lambda: defaultdict(asyncio.Event))
 
     def start(self) -> None:
-        self._tasks = [asyncio.create_task(_tick(one), name=f"tick-{one.name}") for one in self.ticks]
+        self._tasks = [
+            asyncio.create_task(_tick(one, self._wanted[one.name]), name=f"tick-{one.name}") for one in self.ticks
+        ]
+
+    def run_now(self, name: str) -> None:
+        self._wanted[name].set()
 
     def stop(self) -> None:
         for task in self._tasks:
             task.cancel()
 
 
-async def _tick(one: Tick) -> None:
+async def _tick(one: Tick, wanted: asyncio.Event) -> None:
     if one.at_once:
         await one.run()
     while True:
-        await asyncio.sleep(one.seconds)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(one.seconds):
+                await wanted.wait()
+        wanted.clear()
         await one.run()
