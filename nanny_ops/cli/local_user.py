@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.services import account, left_behind, session
+from nanny_ops.control.services import account, session
 from nanny_ops.control.services import token as tokens
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.principal import Person
@@ -99,7 +99,7 @@ class LocalUsers:
 
     def end_left_behind(self, user_id: str) -> list[LeftBehind]:
         """Revoke the tokens and pause the schedules that an account has left behind."""
-        return self.within(lambda tx: left_behind.end(tx, self.get_person(tx), user_id, now()))
+        return self.within(lambda tx: account.end_left_behind(tx, self.get_person(tx), user_id, now()))
 
     def _shown(self, tx: Tx, user: store.User, *, ends: bool = False) -> User:
         return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)

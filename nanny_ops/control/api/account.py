@@ -12,7 +12,6 @@ from nanny_ops.control.api.page import Listed, Paging
 from nanny_ops.control.api.router_loader import Router
 from nanny_ops.control.api.state import AsPerson, Control, State
 from nanny_ops.control.services import account as service
-from nanny_ops.control.services import left_behind
 from nanny_ops.control.services import user as people
 from nanny_ops.control.services.limit import LOGIN
 from nanny_ops.control.services.principal import Person
@@ -166,10 +165,10 @@ async def delete_user(
     return removed
 
 
-@router.post("/{user_id}/end-left-behind", responses=ALLOWED)
+@router.post("/{user_id}/end-left-behind", responses=MISSING)
 async def end_left_behind_of_user(user_id: str, person: AsPerson, control: Control) -> list[LeftBehind]:
     """Revoke the tokens of machines and pause the schedules that an account, also a deleted one, has left behind."""
-    ended = await control.database.write(lambda tx: left_behind.end(tx, person, user_id, control.clock()))
+    ended = await control.database.write(lambda tx: service.end_left_behind(tx, person, user_id, control.clock()))
     forget_tokens(control, ended)
     return ended
 

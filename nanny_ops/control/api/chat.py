@@ -13,6 +13,7 @@ from nanny_ops.control.api.run_stream import RETRY, STREAM, Feed, Position, RunS
 from nanny_ops.control.api.state import Control
 from nanny_ops.control.assistant.run_state import STEPS
 from nanny_ops.control.services import chat as service
+from nanny_ops.control.services.chat import ALL_CHATS
 from nanny_ops.control.services.message_input import check_key
 from nanny_ops.control.services.turn import Question
 from nanny_ops.control.store.run import RunEvent
@@ -21,7 +22,6 @@ from nanny_ops.protocol.chat import ChatEvent, ChatEventType, ChatReceipt, ChatR
 from nanny_ops.protocol.clock import from_micros, stamp
 
 router = Router(tags=["chat"], dependencies=[MAYBE_ANONYMOUS])
-ALL_CHATS = "*"
 Translation = tuple[ChatEventType, str, dict[str, Any]] | None
 
 
@@ -66,9 +66,7 @@ async def stream_chat(
     fragments: Annotated[bool, Query(description="Send each answer in pieces")] = False,
 ) -> Response:
     """Follow one of your chats, or as an admin with ``*`` all of your chats. Each event is a ``ChatEvent``."""
-    if chat_id == ALL_CHATS:
-        person.teams_for("admin")
-    else:
+    if chat_id != ALL_CHATS:
         check_key("chat_id", chat_id)
     check_room(control, person)
     now = control.clock()

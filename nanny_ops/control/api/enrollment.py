@@ -96,7 +96,7 @@ async def get_device_request(
 ) -> dict[str, Any]:
     """Show the request behind a user code; what the machine reports about itself is marked as claimed."""
     admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", person.id))
-    return await control.database.read(lambda tx: service.describe(tx, user_code, control.clock()))
+    return await control.database.read(lambda tx: service.describe(tx, person, user_code, control.clock()))
 
 
 async def _decide(body: Authorize | Deny, request: Request, control: Control) -> Accepted:

@@ -129,6 +129,14 @@ def with_left_behind(tx: Tx, person: Person, shown: wire.User, now: datetime, *,
     return replace(shown, left_behind=left_behind.settle(tx, person, shown.id, now, ends=ends))
 
 
+def end_left_behind(tx: Tx, person: Person, user_id: str, now: datetime) -> list[wire.LeftBehind]:
+    """End what an account, also a deleted one, has left behind. Raises Forbidden, NotFound."""
+    require_current_rights(tx, person)
+    if not (ended := left_behind.end(tx, person, user_id, now)):
+        visible(tx, person, user_id)
+    return ended
+
+
 def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: datetime) -> None:
     is_global = role == "admin" and not named
     if is_global or user.is_admin:

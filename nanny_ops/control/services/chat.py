@@ -13,6 +13,7 @@ from nanny_ops.protocol.clock import from_micros, micros, stamp
 
 #: A new stream replays a turn up to this age, so that a client may send before it subscribes.
 RECENT = timedelta(seconds=30)
+ALL_CHATS = "*"
 
 
 def session(tx: Tx, person: Person, chat_id: str) -> ChatSession:
@@ -33,7 +34,12 @@ def session(tx: Tx, person: Person, chat_id: str) -> ChatSession:
 
 
 def start_of_stream(tx: Tx, person: Person, chat_id: str, last_seen: int | None, now: datetime) -> tuple[int, bool]:
-    """Return the position after which a stream begins, and whether events since ``last_seen`` may be lost."""
+    """Return the position after which a stream begins, and whether events since ``last_seen`` may be lost.
+
+    Raises Forbidden if somebody who is no admin follows all their chats.
+    """
+    if chat_id == ALL_CHATS:
+        person.teams_for("admin")
     end = events.last_order_seq(tx)
     if last_seen is not None and last_seen <= end:
         return last_seen, last_seen > 0 and not runs.has_event(tx, last_seen)

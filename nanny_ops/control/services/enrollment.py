@@ -80,8 +80,9 @@ def start(tx: Tx, request: DeviceAuthStart, peer: str, public_url: str, now: dat
     )
 
 
-def describe(tx: Tx, user_code: str, now: datetime) -> dict[str, Any]:
-    """Return what the machine behind a pending code claims about itself. Raises NotFound."""
+def describe(tx: Tx, person: Person, user_code: str, now: datetime) -> dict[str, Any]:
+    """Return what the machine behind a pending code claims about itself. Raises NotFound, Forbidden."""
+    person.teams_for("operator", "read")
     code = _undecided(tx, user_code, now)
     return {
         "user_code": code.user_code,

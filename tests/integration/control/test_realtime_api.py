@@ -1,12 +1,16 @@
 """The agents' stream over real HTTP: greeting, subscription, every field, replay, slow listeners, shutdown."""
 
+import contextlib
+import json
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 import httpx
 import pytest
+from typer.testing import CliRunner
 
+from nanny_ops.cli import agent as agent_command
 from nanny_ops.control.store import event as events
 from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros, now
@@ -395,3 +399,30 @@ def test_an_idle_stream_is_kept_warm(server: Server, enrol: Enrol) -> None:
     with listening(server, enrol()) as stream:
         assert stream.is_silent(HEARTBEAT + 2)
         assert stream.comments in {1, 2}  # all streams share one timer, so the first comes at any moment
+
+
+def test_a_clone_gets_no_orders_until_it_is_confirmed(server: Server, enrol: Enrol, operator: httpx.Client) -> None:
+    agent = enrol(platform="debian")
+    waiting, start = order(operator, agent)["id"], {"state": "running", "claim": "c" * 32}
+
+    def connect(stack: contextlib.ExitStack, process: str) -> bool:
+        lines = stack.enter_context(agent.client.stream("GET", "/api/realtime")).iter_lines()
+        stack.callback(lines.close)  # and keep it until then: a dropped iterator closes its connection
+        greeting = json.loads(next(line for line in lines if line.startswith("data:")).removeprefix("data:"))
+        body = {"clientId": greeting["clientId"], "subscriptions": ["orders"], "process": process}
+        agent.client.post("/api/realtime", json=body).raise_for_status()
+        return operator.get(f"/api/agents/{agent.id}").json()["duplicate_identity"]
+
+    with contextlib.ExitStack() as stack:
+        assert not any(connect(stack, process) for process in "aaaabcd"), "a bad connection, and restarts"
+        assert [connect(stack, process) for process in "cd"] == [False, True]
+    refused = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "apply"})
+    assert (refused.status_code, f"agent confirm {agent.id}" in refused.text) == (409, True)
+    assert agent.client.post(f"/api/operations/{waiting}/ack", json=start).status_code == 423
+    assert "duplicate" in operator.get(f"/api/patches/{waiting}").json()["reason"]
+    assert "is a duplicate" in operator.get("/console").text
+    assert f"/console/agents/{agent.id}/confirm" in operator.get(f"/console/agents/{agent.id}").text
+    environment = {"NANNY_URL": server.url, "NANNY_TOKEN": operator.headers["Authorization"].removeprefix("Bearer ")}
+    assert f"agent confirm {agent.id}" in CliRunner().invoke(agent_command.app, ["list"], env=environment).stderr
+    assert CliRunner().invoke(agent_command.app, ["confirm", agent.id], env=environment).exit_code == 0
+    assert agent.client.post(f"/api/operations/{waiting}/ack", json=start).json()["status"] == "running"

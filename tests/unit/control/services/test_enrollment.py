@@ -111,7 +111,8 @@ def test_a_viewer_may_not_decide_and_an_old_code_cannot_be(database: Database, n
 def test_the_person_sees_the_claims_of_the_start_or_of_the_polling_agent(database: Database, now: datetime) -> None:
     silent = start(database, now)
     poll(database, silent, now, hostname="pve7", all_ips=["192.0.2.7"])
-    shown = database.read_now(lambda tx: service.describe(tx, silent.user_code.lower(), now))
+    reader = Person("user-9", "o@example.com", "o", False, {"team-default": "operator"})
+    shown = database.read_now(lambda tx: service.describe(tx, reader, silent.user_code.lower(), now))
     assert shown["claimed"]["hostname"] == "pve7"
     assert shown["peer"] == "192.0.2.1"
 
