@@ -32,6 +32,8 @@ from nanny_ops.protocol.window import WindowRequest
 
 #: Names of targets and packages in the text of an action; its arguments have all.
 PREVIEWED = 20
+#: Warnings of the forecast in a summary; its rows have all.
+WARNED = 3
 #: The minimum period of a plan that ends when a schedule of its targets opens.
 MIN_DURATION = timedelta(minutes=15)
 
@@ -232,6 +234,9 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
     )
     if any(target.is_node for target in targets):
         summary += " Nodes are not rebooted; 'nanny-ops node patch' does that after moving their guests."
+    warnings = [warning for plan, _ in proposal.plans for warning in plan.warnings(brief=True).items()]
+    summary += "".join(f" {join_first(names)}: {text}" for text, names in warnings[:WARNED])
+    summary += f" The rows have {count(len(warnings) - WARNED, 'more warning')}." if warnings[WARNED:] else ""
     prices = PriceList(view)
     rates = [prices.compute(item, item.cores, item.memory) if item.vmid else prices.node(item) for item in targets]
     if None not in rates:

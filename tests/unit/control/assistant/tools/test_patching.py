@@ -99,3 +99,7 @@ def test_an_estimate_reads_guests_and_their_patch_status_once(site: Site) -> Non
     # These load no list of guests: they ask who still reports one, for the control plane's own, and for VMs' systems.
     reads = [text for text in statements if not any(word in text for word in ("EXISTS", "LIKE", "AS system"))]
     assert [sum(f"FROM {table}" in text for text in reads) for table in ("guests", "upkeep")] == [1, 1]
+
+
+def test_the_summary_has_the_forecast(known: Site) -> None:
+    assert "The privileges of jobs on pve1 are unknown." in known.call("patch_estimate", packages=["openssl"]).summary
