@@ -124,6 +124,13 @@ class PlannedTarget:
     warning: str = ""
     estimate_seconds: int
     estimate_source: Literal["history", "default"]
+    #: The gap by the guest's disks and backups alone, if the plan's hash covers that instead of ``protection_gap``. The
+    #: token of jobs is left out: it is unknown whenever an agent starts, which must not cost an approval.
+    hashed_gap: str | None = None
+
+    def gap_in_hash(self) -> str:
+        """Return the gap in protection that an approval is bound to."""
+        return self.protection_gap if self.hashed_gap is None else self.hashed_gap
 
 
 @dataclass(frozen=True, kw_only=True)

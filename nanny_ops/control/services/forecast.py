@@ -56,6 +56,8 @@ class Outlook:
     protection: Literal["none", "snapshot", "backup"]
     gap: str
     warnings: list[str]
+    #: As in :class:`Shield`.
+    own_gap: str | None = None
 
 
 class Forecast:
@@ -101,7 +103,7 @@ class Forecast:
         ]
         if of_node or shield.by_token:
             self._ask_again(agent)
-        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks])
+        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks], shield.own_gap)
 
     def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
         terms, summary = self._work.terms, machine.guest

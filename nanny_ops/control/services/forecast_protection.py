@@ -15,6 +15,7 @@ from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
 #: Types of storages on which only qcow2 volumes have snapshots.
 NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
 NO_ACCESS = "Its node has no API token for jobs (docs/install.md, Tokens of Proxmox VE)."
+NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
 
 
@@ -27,6 +28,8 @@ class Shield:
     remarks: list[str] = field(default_factory=list)
     #: Whether the gap is due to the token of jobs.
     by_token: bool = False
+    #: The gap by the guest's disks and backups alone; None if that is ``gap``.
+    own_gap: str | None = None
 
 
 @dataclass(frozen=True)
@@ -43,6 +46,14 @@ class GuestSetting:
 
 def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
     """Return what the job of an order with a protection will achieve."""
+    if options.protect == "require-backup":
+        own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
+    else:
+        own_gap = _of_disks(guest).gap
+    return replace(_expected(options, guest, now), own_gap=own_gap)
+
+
+def _expected(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
     found = _backup(options, guest, now) if options.protect == "require-backup" else _snapshot(guest)
     preferred = options.protect == "prefer-snapshot"
     if found.kind == "none" and preferred and options.backup_storage and guest.token.state != "missing":
@@ -69,6 +80,10 @@ def token_gap(token: JobToken, path: str, *privileges: str) -> str:
 def _snapshot(guest: GuestSetting) -> Shield:
     if gap := _guest_gap(guest, "VM.Snapshot"):
         return Shield(gap=gap, by_token=True)
+    return _of_disks(guest)
+
+
+def _of_disks(guest: GuestSetting) -> Shield:
     disks = {key: str(value) for key, value in guest.body.items() if value and _is_disk(key)}
     doubt, used = "" if disks else "Its disks are unknown.", {}
     for key, volume in sorted(disks.items()):
@@ -89,12 +104,16 @@ def _backup(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield
     # Proxmox VE lists the backups of a guest only to those who may make one.
     if gap := _guest_gap(guest, "VM.Backup"):
         return Shield(gap=gap, by_token=True)
-    age = now.timestamp() - (guest.body.get("backup") or {}).get("last_at", 0)
-    if options.backup_max_age_hours and age <= options.backup_max_age_hours * 3600:
+    if _has_recent(options, guest, now):
         return Shield("backup", backup_gap(guest.body))
     if options.backup_storage:
         return _new_backup(guest, options.backup_storage)
-    return Shield("backup", "No recent backup is known, and the policy names no storage for a new one.")
+    return Shield("backup", NO_BACKUP)
+
+
+def _has_recent(options: PatchOptions, guest: GuestSetting, now: datetime) -> bool:
+    age: float = now.timestamp() - (guest.body.get("backup") or {}).get("last_at", 0)
+    return bool(options.backup_max_age_hours) and age <= options.backup_max_age_hours * 3600
 
 
 def _new_backup(guest: GuestSetting, name: str) -> Shield:

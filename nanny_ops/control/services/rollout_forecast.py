@@ -74,6 +74,7 @@ class Planner:
             dry_run_at=stamp_micros(looked_at),
             reboot=reboot,
             protection=outlook.protection,
+            hashed_gap=outlook.own_gap,
             protection_gap=self._gap(machine, outlook),
             warning=" ".join(filter(None, [*outlook.warnings, obstacle, self._own.get(place)])),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),

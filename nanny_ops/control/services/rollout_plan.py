@@ -58,7 +58,7 @@ class Plan:
         """Return the hash of everything that an approver agrees to."""
         terms = [getattr(self.request, field.name) for field in fields(RolloutTerms)]
         targets = [
-            (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.protection_gap)
+            (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.gap_in_hash())
             for row, plan in self.entries
         ]
         content = [terms, self.request.window, self.request.until, targets]

@@ -176,3 +176,14 @@ def test_a_list_of_warnings_is_bounded(node: ScheduledFleet) -> None:
     node.add_cluster("big", [f"big{number}" for number in range(25)], {f"app{number}": "web" for number in range(25)})
     node.add(reboot="always")
     assert warnings(node)[forecast.MAX_WARNINGS :] == ["5 more warnings."]
+
+
+def test_the_hash_follows_the_disks_and_not_the_token(node: ScheduledFleet) -> None:
+    def digest() -> str:
+        return node.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(policy=PREFER), node.now)).hash
+
+    approved = digest()
+    tell(node, job_token=MISSING)
+    assert digest() == approved
+    node.report("web1", body=BOUND)
+    assert digest() != approved

@@ -32,12 +32,12 @@ def test_the_messages_of_a_night_are_warnings(site: Site, night: ScheduledFleet)
     night.machines["web2"].protection = BARE
     night.add(policy=PREFER)
     night.run(DAY)
-    assert [(item["title"], item["severity"]) for item in site.queued()] == [
-        ("web2 on pve1: patch ended (ok, without protection)", "warning"),
-        ("web: rollout ended (ok, without protection)", "warning"),
-        ("web: 1 succeeded, 1 patched without protection", "warning"),
-    ]
-    assert BARE.why_not in site.queued()[-1]["body"]
+    patch, rollout, digest = site.queued()
+    assert {item["severity"] for item in (patch, rollout, digest)} == {"warning"}
+    assert patch["title"] == "web2 on pve1: patch ended (ok, without protection)"
+    assert rollout["title"] == "web: rollout ended (ok, without protection)"
+    assert digest["data"]["counts"] == {"succeeded": 1, "patched without protection": 1}
+    assert BARE.why_not in digest["body"]
     assert night.runs()[0].result == "ok, 1 unprotected"
 
 
