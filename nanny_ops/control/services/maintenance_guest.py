@@ -1,9 +1,12 @@
 """Keep the guests of a node's plan in step with each reading, and judge the gates about them."""
 
+import msgspec
+
 from nanny_ops.control.services import maintenance_order as orders
 from nanny_ops.control.services import maintenance_plan as plan
 from nanny_ops.control.services import own_machine
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
+from nanny_ops.control.store import operation as operations
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode
@@ -24,6 +27,17 @@ def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     else:
         gates = _place(run, node, reading)
     return [*gates[:-1], plan.join(gates[-1], plan.running_gate(plan.left_down(node.guests)))]
+
+
+def locate(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    """Note where the node's last order has left its guests; a pause keeps its result from being handled."""
+    last = max(
+        operations.get_many(run.tx, list(node.orders.values())).values(),
+        key=lambda order: order.created_at,
+        default=None,
+    )
+    if last is not None and (body := (last.result or {}).get("reading")):
+        node.guests = plan.locate(node.guests, msgspec.convert(body, ClusterReading))
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import Literal
 
 from nanny_ops.control.services import estimate, order
 from nanny_ops.control.services.maintenance_run import MaintenanceRun
@@ -23,6 +24,8 @@ from nanny_ops.protocol.reboot import RebootRequest
 MIGRATION_SECONDS, BYTES_PER_SECOND = 30, 100_000_000
 #: Seconds for all gates of a node.
 GATE_SECONDS = 60
+#: A step, or the start of the guests that the reboot has stopped, which comes before its turn.
+Task = NodeStep | Literal["start"]
 
 
 def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
@@ -38,7 +41,7 @@ def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     return GUARDED_DRAIN not in agent_of(run, node).features
 
 
-def draft(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> Operation:
+def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> Operation:
     """Return the order of a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     parent = run.operation
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
@@ -77,7 +80,7 @@ def latest_start(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     return run.until - timedelta(seconds=remaining_seconds(run, node))
 
 
-def _request(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> tuple[Kind, object]:
+def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Kind, object]:
     request = run.request
     patch = PatchRequest(**vars(request.policy), agent_id=node.agent_id)
     check = DrainSpec(action="check", maintenance_id=run.operation.id, guests=[guest.vmid for guest in node.guests])
@@ -101,7 +104,7 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: NodeStep) -> tupl
                 staying=[guest.vmid for guest in here if guest.method == "stay"],
                 stopped=node.kept_stopped,
             )
-        case "settle" if run.progress.start == "due":
+        case "start":
             return "drain", replace(moving, action="start", guests=run.progress.interrupted)
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)

@@ -6,6 +6,7 @@
 The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates.
 """
 
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -37,6 +38,8 @@ RETURNING = ("settle", "restore", "verify")
 MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 #: A child's end wakes its parent, unless the child has moved to another team.
 FALLBACK = timedelta(minutes=10)
+#: How long the order that starts guests waits for a node that is late from its reboot.
+LATE_BOOT = timedelta(days=1)
 NO_TIME = "It was not expected to end in time."
 ACTIVITY: dict[NodeStep, str] = {
     "plan": "reading the cluster",
@@ -56,6 +59,8 @@ REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 def advance(run: MaintenanceRun) -> datetime | None:
     """Advance until a step must wait; return the latest time for the next call."""
     _handle_window_end(run)
+    if run.progress.state == "paused" and run.node is not None:
+        guests.locate(run, run.node)
     next_at = None
     while next_at is None and run.progress.state in ("running", "aborting"):
         node = run.node
@@ -66,6 +71,9 @@ def advance(run: MaintenanceRun) -> datetime | None:
             next_at = _step(run, node)
         except REFUSALS as error:
             run.halt(node, error.message)
+    if run.progress.state in ("halted", "paused") and run.node is not None:
+        with suppress(*REFUSALS):  # a resume or an abort reports it
+            _start_at_rest(run, run.node)
     if run.operation.status in OPEN and run.until is not None and run.now < run.until:
         return min(next_at or run.until, run.until)
     return next_at
@@ -128,7 +136,8 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         else max(MAX_READING_AGE, timedelta(seconds=run.request.wait_seconds))
     )
     expires = min(run.now + wait, latest or run.now + wait)
-    child = replace(orders.draft(run, node, node.step), expires_at=micros(expires))
+    task: orders.Task = "start" if run.progress.start == "due" else node.step
+    child = replace(orders.draft(run, node, task), expires_at=micros(expires))
     once = node.step in ("patch", "reboot")  # the other steps read, or do only what is still to be done
     child = order.place_step(run.tx, child, node.agent_id, run.now) if once else operations.create(run.tx, child)
     run.progress.child_id = node.orders[node.step] = child.id
@@ -221,6 +230,17 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         _wait(run, node, _describe(closed))
     else:
         _pass_gates(run, node, reading)
+
+
+def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    """Have the guests that a reboot has stopped started as soon as the node answers, although no step follows."""
+    progress, child = run.progress, run.child()
+    rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
+    if not rebooted or not progress.interrupted or progress.start or (child is not None and child.status in OPEN):
+        return
+    if not orders.is_outdated(run, node):
+        order = replace(orders.draft(run, node, "start"), expires_at=micros(run.now + LATE_BOOT))
+        progress.start, node.orders["settle"] = "tried", operations.create(run.tx, order).id
 
 
 def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:

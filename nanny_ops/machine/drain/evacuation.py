@@ -11,13 +11,15 @@ from pathlib import Path
 from nanny_ops.errors import MachineError
 from nanny_ops.machine import target_lock
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.gate import ceph_status
+from nanny_ops.machine.drain.gate import ceph_status, read_gate
 from nanny_ops.machine.drain.ha_manager import HaManager
 from nanny_ops.machine.drain.journal import HOME, IGNORED, MOVING, NOOUT, ONBOOT, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 
 FLAG = "cluster/ceph/flags/noout"
+#: Seconds that a node which has just booted gets for its quorum and its services.
+BOOT = 300.0
 _ORDER, _UP = re.compile(r"(?:^|,)(?:order=)?(\d+)"), re.compile(r"(?:^|,)up=(\d+)")
 
 
@@ -70,7 +72,17 @@ class Evacuation:
             self._ha.enter_mode()
 
     def start(self) -> None:
-        """Start the guests that the reboot has stopped, by their ``startup`` option. Raises OSError."""
+        """Start the guests that the reboot has stopped, once the node is able to. Raises MachineError, OSError."""
+        self._cluster.wait(self._booted, BOOT)
+        self._start_all()
+
+    def _booted(self) -> bool:
+        with suppress(MachineError):
+            quorate = all(row["quorate"] for row in self._cluster.api.get("cluster/status") if row["type"] == "cluster")
+            return quorate and read_gate(self._cluster, "services").state == "ok"
+        return False
+
+    def _start_all(self) -> None:
         self._unstarted = set(self._journal.guests).intersection(self._spec.guests)
         for vmid, delay in self._in_startup_order(self._unstarted):
             self._attempt(f"Guest {vmid}", partial(self._start, vmid, delay))
@@ -78,7 +90,7 @@ class Evacuation:
     def restore(self) -> None:
         """Undo the evacuation; one guest's failure does not keep the others away. Raises MachineError, OSError."""
         cluster, journal = self._cluster, self._journal
-        self.start()  # first: a container that moves may be the only other member of their service
+        self._start_all()  # first: a container that moves may be the only other member of their service
         self._attempt("HA", self._ha.leave_mode)
         self._move_all(
             [GuestMove(vmid=vmid, target=cluster.node) for vmid, _ in self._in_startup_order(journal.guests)]

@@ -58,7 +58,7 @@ class Site(Nodes):
         else:
             super().finish(tx, job)
         pve.before_request = lambda _method, _path: None
-        if job.kind == "reboot" and job.machine.reboot_outcome == "ok":
+        if job.kind == "reboot" and job.machine.reboot_outcome != "not_rebooted":
             pve.reboot(node)
         pve.rounds(2)
 
@@ -149,7 +149,7 @@ class Faults:
             case "apply":
                 self.site.machines[node].outcome = "script_failed"
             case "reboot":
-                self.site.machines[node].reboot_outcome = "not_rebooted"
+                self.site.machines[node].reboot_outcome = rng.choice(("not_rebooted", "timed_out"))
             case "check":
                 pve.state.nodes[node].stopped = {"pvestatd"}
 
@@ -283,3 +283,24 @@ def test_rebalancing_does_not_refill_the_node_or_halt_the_end(site: Site) -> Non
     site.pve.state.crs = crs = {"ha": "static", "ha-auto-rebalance": "1"}
     site.patch("pve1", **ALL | {"wait_seconds": 600})
     assert (rest(site, set(range(101, 106))).outcome, site.pve.state.crs) == ("ok", crs)
+
+
+@pytest.mark.parametrize(("step", "node"), [("evacuate", "pve2"), ("restore", "pve1")])
+def test_a_paused_maintenance_shows_where_its_guests_are(site: Site, step: str, node: str) -> None:
+    site.pve.add(101)
+    site.patch("pve1", **ALL)
+    site.reach(step)
+    site.do("pause")
+    assert (site.after().nodes[0].guests[0].location, site.pve.running()) == (node, {101: node})
+
+
+@pytest.mark.parametrize("state", ["halted", "paused"])
+def test_guests_that_stayed_are_started_after_a_late_or_paused_reboot(site: Site, state: str) -> None:
+    site.pve.add(104, mp0="/srv,mp=/srv")
+    site.patch("pve1", **ALL)
+    site.reach("reboot")
+    if state == "paused":
+        site.do("pause")
+    else:
+        site.machines["pve1"].reboot_outcome = "timed_out"
+    assert (rest(site, {104}).state, site.pve.done("vzstart")) == (state, [("vzstart", 104, "OK")])
