@@ -28,7 +28,7 @@ from nanny_ops.control.services import investigation_trigger as triggers
 from nanny_ops.control.services.capacity import bounds_of
 from nanny_ops.control.services.process_metrics import ProcessMetrics
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import inventory, usage
+from nanny_ops.control.store import duplicate, inventory, usage
 from nanny_ops.control.store.breaker import open_count
 from nanny_ops.control.store.database import Database, Tx
 from nanny_ops.control.store.operation import Operation
@@ -101,6 +101,7 @@ async def _expire(ticker: Ticker) -> None:
     for _ in await ticker.database.write(lambda tx: breaker.sweep(tx, bounds_of(ticker.settings).rest, ticker.clock())):
         ticker.counts.rests.inc()
     await ticker.database.write(lambda tx: node_claim.sweep(tx, ticker.clock()))
+    ticker.counts.duplicates.set(await ticker.database.read(lambda tx: duplicate.count(tx, micros(ticker.clock()))))
     ticker.counts.resting.set(await ticker.database.read(open_count))
     while silent := await ticker.database.write(lambda tx: lease.mark_expired(tx, ticker.clock())):
         for order in silent:

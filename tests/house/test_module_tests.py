@@ -17,6 +17,8 @@ THROUGH_CALLERS = {
 ELSEWHERE = {
     "agent.trial": "unit/agent/operations/test_update.py",
     "cli.investigation": "integration/control/test_investigation_turns.py",
+    "cli.left_behind": "unit/control/services/test_left_behind.py",
+    "control.services.rollout_approval": "unit/control/services/test_rollout_action.py",
     "cli.script": "integration/control/test_cli_signing_key.py",
     "client.agent": "integration/control/test_cli_release_update.py",
     "client.fleet": "unit/cli/test_proxmox.py",

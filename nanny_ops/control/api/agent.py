@@ -81,7 +81,7 @@ async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wir
         lambda tx: _shown(tx, [service.revoke(tx, person, agent_id, control.clock())], control)
     )
     control.sessions.forget(agent_id)
-    control.streams.close_subject(agent_id)
+    control.streams.close_owner(agent_id)  # also those that are not subscribed yet
     return found[0]
 
 

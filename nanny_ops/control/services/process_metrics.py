@@ -38,6 +38,9 @@ class ProcessMetrics:
             ["bound"],
             registry=self.registry,
         )
+        self.duplicates = Gauge(
+            "nanny_agents_duplicate", "Agents that get no orders until a user decides.", registry=self.registry
+        )
         self.resting = Gauge(
             "nanny_nodes_resting", "Nodes that are paused after repeated failures.", registry=self.registry
         )

@@ -123,7 +123,9 @@ def ingest_node(
     if cluster_pk is None:
         own = Machine(report.name, report.ip, data_handover.authority(body))
         holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own)
-        if not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
+        if not own.authority:  # without a root CA it cannot take over from an agent that still reports
+            _require_admitted(tx, agent)
+        elif not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
             return  # an error would undo the claim
         data_handover.take_over(tx, agent.id, agent.team_id, own, at)
     else:

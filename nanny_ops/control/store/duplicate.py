@@ -51,6 +51,11 @@ def of_team(tx: Tx, team_id: str, now: int) -> dict[str, Duplicate]:
     return {row.agent_id: Duplicate(**row._mapping) for row in rows}
 
 
+def count(tx: Tx, now: int) -> int:
+    """Return the number of current duplicates in all teams."""
+    return len(tx.connection.execute(_CURRENT, {"now": now}).all())
+
+
 def delete_for_agent(tx: Tx, agent_id: str) -> None:
     """Delete the duplicate identity of an agent."""
     tx.connection.execute(delete(duplicates).where(duplicates.c.agent_id == agent_id))

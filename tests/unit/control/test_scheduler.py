@@ -9,8 +9,8 @@ from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.app import make_state, prepare
+from nanny_ops.control.services import duplicate, rollup, series, usage
 from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import rollup, series, usage
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.store import agent as agents
 from nanny_ops.control.store import breaker, proxmox
@@ -94,6 +94,7 @@ async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: 
     printed.write_text("printed")
     await state.database.write(lambda tx: (agents.add(tx, row), store.add(tx, old)))
     await state.database.write(lambda tx: breaker.put(tx, failing, known=False))
+    await state.database.write(lambda tx: duplicate.flag(tx, "agent-1", duplicate.CLONED, now()))
     for job in scheduler.make(
         scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
     ).get_jobs()[:2]:
@@ -102,4 +103,5 @@ async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: 
     assert not printed.parent.parent.exists()
     told = generate_latest(state.counts.registry).decode().splitlines()
     assert {'nanny_rows_pruned_total{what="operations"} 1.0', "nanny_nodes_resting 1.0"} <= set(told)
+    assert "nanny_agents_duplicate 1.0" in told
     state.database.close()

@@ -23,7 +23,7 @@ from nanny_ops.control.assistant.tools import activity, availability, backups, c
 from nanny_ops.control.services import rollout_view
 from nanny_ops.control.services.rollup import DAY
 from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store import maintenance
+from nanny_ops.control.store import duplicate, maintenance
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 from nanny_ops.protocol.clock import micros
@@ -72,7 +72,11 @@ class PolicyScope(Filter):
 def fleet_health(view: FleetView, args: Filter) -> ToolResult:
     """Report what needs attention: halted work, nodes, quorum, load, storage, disks, tasks, updates and backups."""
     targets = args.machines(view)
+    duplicates = duplicate.get_many(view.tx, {item.agent.id for item in targets if item.agent}, micros(view.now))
     states = {
+        "no orders, since the agent is a duplicate": [
+            item for item in targets if item.agent and item.agent.id in duplicates
+        ],
         "not online": [item for item in targets if item.status in {"offline", "unknown"}],
         "not running, although set to start at boot": [
             item for item in targets if item.body.get("onboot") and item.status not in {"running", "unknown"}

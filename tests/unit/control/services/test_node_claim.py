@@ -170,7 +170,8 @@ def test_reports_of_single_objects_are_no_way_around(database: Database, now: da
     node.arrive("elsewhere")
     agent = HostAgent(NEW, teams.DEFAULT, "elsewhere")
     host = NodeReport(name="pve1", node_id=0, ip="192.0.2.1", online=1, local=1, pve_version="")
-    database.write_now(lambda tx: proxmox.ingest_node(tx, agent, host, {}, node.now))
+    body = {"certificates": [{"file": "pve-root-ca.pem", "fingerprint": "AA:BB"}]}
+    database.write_now(lambda tx: proxmox.ingest_node(tx, agent, host, body, node.now))
     guest = LxcReport(name="g", lxc_id="lxc/101", status="running", vmid=101, node="pve1")
     with pytest.raises(Conflict, match="Another agent"):
         database.write_now(lambda tx: proxmox.ingest_guest(tx, agent, guest, {}, node.now))

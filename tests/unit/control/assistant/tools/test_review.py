@@ -1,6 +1,7 @@
 from dataclasses import replace
 from datetime import timedelta
 
+from nanny_ops.control.services import duplicate
 from nanny_ops.control.store import operation
 from nanny_ops.control.store.operation import NEVER, Operation
 from nanny_ops.control.store.team import DEFAULT as TEAM
@@ -21,6 +22,11 @@ def test_a_silent_fleet_is_not_healthy(known: Site) -> None:
     found = known.call("fleet_health")
     assert "3 unknown" in found.summary
     assert "agents" in [row["check"] for row in found.rows]
+
+
+def test_a_duplicate_needs_attention(known: Site) -> None:
+    known.database.write_now(lambda tx: duplicate.flag(tx, "pve1", duplicate.CLONED, known.now))
+    assert "the agent is a duplicate" in known.call("fleet_health", targets=["pve1"]).rows[0]["finding"]
 
 
 def test_a_halted_maintenance_needs_attention(known: Site) -> None:
