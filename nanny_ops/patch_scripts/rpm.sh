@@ -154,7 +154,7 @@ choose() {
     awk -F '\t' -v only="$only_given" -v security="$security_only" '
         FILENAME == ARGV[1] { wanted[$1] = 1; next }
         FILENAME == ARGV[2] { upgrade[$1] = 1; next }
-        $3 == "" || ($2 == "" && !($1 in wanted) && !($1 in upgrade)) { next }
+        $3 == "" || ($2 == "" && !($1 in upgrade)) { next }
         only == "true" && !($1 in wanted) { next }
         security == "true" && $5 != "true" { next }
         { print $1 "\t" $3 }' "$work/only" "$work/available" "$1"

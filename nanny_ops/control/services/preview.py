@@ -37,8 +37,8 @@ INHERITED_FIELDS = (
 FULL_UPGRADE_MANAGERS = frozenset({"pacman"})
 #: Maximum number of packages that an order can name.
 MAX_PACKAGES = 1000
-#: Changes that follow from others and are not chosen by name.
-FOLLOW = frozenset({"install", "remove"})
+#: Shipped scripts that list a new kernel as an installation, which no upgrade pulls in: it must be named too.
+RPM_MANAGERS = frozenset({"dnf", "yum", "zypper"})
 
 
 def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, held: Collection[Hold]) -> PatchRequest:
@@ -65,7 +65,9 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
         name: requested.get(name, reported.get(name, default[name])) for name in INHERITED_FIELDS if name != "only"
     }
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
-    names = _names(dry, patches.changes_of(tx, dry.id), {hold.name for hold in held})
+    following = {"remove"} if script.name in RPM_MANAGERS else {"install", "remove"}
+    chosen = [change for change in patches.changes_of(tx, dry.id) if change.action not in following]
+    names = _names(dry, chosen, {hold.name for hold in held})
     return replace(
         request, **taken | {"only": [] if script.name in FULL_UPGRADE_MANAGERS else names, "script_id": script.id}
     )
@@ -109,7 +111,7 @@ def find_differences(
 
 
 def _names(dry: Operation, changes: Sequence[PackageChange], held: Collection[str]) -> list[str]:
-    names = [change.name for change in changes if change.action not in FOLLOW]
+    names = [change.name for change in changes]
     if not names:
         raise Conflict(f"{dry.id} shows no package to upgrade, so there is nothing to do as shown.")
     if len(names) > MAX_PACKAGES:

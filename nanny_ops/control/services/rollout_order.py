@@ -60,12 +60,11 @@ def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) ->
     if packages is None:
         return child
     excluded = set(options.excluded(child.request))
-    names = [item["name"] for item in packages if item["old_version"] and not first_match(item["name"], excluded)]
+    script = scripts.named(tx, child.script_id or "", [child.team_id]).name
+    chosen = [item["name"] for item in packages if item["old_version"] or script in preview.RPM_MANAGERS]
+    names = [name for name in chosen if not first_match(name, excluded)]
     if not names:  # an empty list would mean all; a dry run still reports whether a reboot is required
         return replace(child, request=child.request | {"mode": "dry-run", "protect": "none"})
-    if (
-        len(names) > preview.MAX_PACKAGES
-        or scripts.named(tx, child.script_id or "", [child.team_id]).name in preview.FULL_UPGRADE_MANAGERS
-    ):
+    if len(names) > preview.MAX_PACKAGES or script in preview.FULL_UPGRADE_MANAGERS:
         return child
     return replace(child, request=child.request | {"only": names})

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.services import package_exception as exceptions
-from nanny_ops.control.services import patch, result
+from nanny_ops.control.services import patch, result, rollout_order, script
 from nanny_ops.control.services.preview import find_differences
 from nanny_ops.control.store.database import Database
 from nanny_ops.control.store.operation import Operation
@@ -125,3 +125,13 @@ def test_a_dry_run_that_shows_nothing_or_has_not_ended_binds_nothing(site: Datab
         placed(site, now, as_shown=placed(site, now, mode="dry-run").id)
     with pytest.raises(Conflict, match="not a successful dry run"):
         placed(site, now, as_shown=placed(site, now).id)
+
+
+@SQLITE
+def test_a_new_kernel_of_rpm_is_named_although_it_is_an_installation(site: Database, now: datetime) -> None:
+    dnf = site.read_now(lambda tx: script.for_families(tx, ["fedora"]))
+    kernel = PackageChange(name="kernel-core", version="6", action="install")
+    shown = dry_run(site, now, VIM, kernel, script_id=dnf.id)
+    assert placed(site, now, as_shown=shown.id).request["only"] == ["vim", "kernel-core"]
+    child, approved = placed(site, now, script_id=dnf.id), [{"name": "kernel-core", "old_version": ""}]
+    assert site.read_now(lambda tx: rollout_order.restrict(tx, child, approved)).request["only"] == ["kernel-core"]
