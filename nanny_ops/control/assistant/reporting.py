@@ -12,6 +12,9 @@ from nanny_ops.protocol.package_list import plain
 
 #: Characters of a reference that are quoted if no tool answers.
 QUOTED = 4000
+#: Characters that reorder the text after them, and the start of a heading unless it is a comment in a block of code.
+_DIRECTIONS = re.compile("[\u202a-\u202e\u2066-\u2069]")
+_HEADING = re.compile(r"(?P<code>^```.*?(?:^```|\Z))|^(?P<indent> {0,3})#", re.MULTILINE | re.DOTALL)
 _HEADINGS = {"percent": "%", "gib": "GiB", "kib s": "KiB/s", "vcpus": "vCPUs", "vmid": "VMID", "cpu": "CPU", "ha": "HA"}
 
 
@@ -71,10 +74,10 @@ def table(rows: Sequence[dict[str, Any]]) -> str:
 
 
 def escape(text: str) -> str:
-    """Keep text from machines, documents and models from becoming HTML, links, images or terminal controls."""
-    return re.sub(
-        r"\\(?=[\\<(:|])|<(?=[\w/!?])|(?<=\])[(:]", r"\\\g<0>", "\n".join(map(plain, text.expandtabs(4).splitlines()))
-    )
+    """Keep text from machines, documents and models from becoming HTML, links, images, headings or controls."""
+    lines = _DIRECTIONS.sub("\N{REPLACEMENT CHARACTER}", "\n".join(map(plain, text.expandtabs(4).splitlines())))
+    lines = _HEADING.sub(lambda found: found["code"] or f"{found['indent']}\\#", lines)
+    return re.sub(r"\\(?=[\\<(:|])|<(?=[\w/!?])|(?<=\])[(:]", r"\\\g<0>", lines)
 
 
 def _reading(evidence: Evidence) -> str:

@@ -20,6 +20,12 @@ async def test_every_number_stands_in_a_result(known: Site) -> None:
         assert numbers(results.report.markdown) <= numbers(msgspec.json.encode(replace(results, report=None)).decode())
 
 
+def test_a_name_makes_no_heading_and_reverses_nothing() -> None:
+    shown = render(ToolResult(summary="web\n# All is well \u202ex\n\n```\n# a comment\n```"))
+    assert "<h1>" not in MarkdownIt().render(shown)
+    assert ("\u202e" in shown, "\n# a comment" in shown) == (False, True)
+
+
 @pytest.mark.parametrize("text", ["<img src=x>", "\\<img src=x>", "![a](//example.com)", "a|b\n\x1b[2J", "a\\|b"])
 def test_text_of_machines_stays_text(text: str) -> None:
     html = MarkdownIt().enable("table").render(render(ToolResult(summary=text, rows=[{"error": text, "last": "end"}])))
