@@ -10,15 +10,13 @@ from typing import Any
 from pydantic import TypeAdapter
 from sqlalchemy import Table, insert
 
-from nanny_ops.control.services import inventory, script
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import audit as audit_log
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.agent import Agent
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.patch_tables import upkeep
-from nanny_ops.control.store.tables import (
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.accounts.store import audit_store as audit_log
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables.core import (
     audit,
     audit_head,
     events,
@@ -28,6 +26,9 @@ from nanny_ops.control.store.tables import (
     packages,
     patch_reports,
 )
+from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.fleet import inventory
+from nanny_ops.control.scripts import scripts as script
 from nanny_ops.protocol.clock import micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.inventory import InventoryReport

@@ -19,8 +19,8 @@ from pathlib import Path
 
 from benchmarks._figures import Figure, show
 from benchmarks._plane import BIN, END
-from nanny_ops.control.services.backup import unpack
-from nanny_ops.control.store.copy import check_sqlite, copy_sqlite
+from nanny_ops.control.admin.backup import unpack
+from nanny_ops.control.db.copy import check_sqlite, copy_sqlite
 
 MIB = 2**20
 #: Seconds for a copy of 1 GiB, and for a whole backup, which is also compressed and hashed.

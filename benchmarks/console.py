@@ -15,8 +15,8 @@ from benchmarks._figures import Figure, show
 from benchmarks._plane import EMAIL, Plane, control_plane, enrol
 from benchmarks._process import cpu_seconds
 from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.console.shared_read import CACHE_SECONDS
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.web.shared_read import CACHE_SECONDS
 from nanny_ops.lab import browser
 from nanny_ops.protocol.clock import now
 

@@ -10,7 +10,7 @@ import tracemalloc
 from collections.abc import Callable
 
 from benchmarks._figures import Figure, show
-from nanny_ops.control.services.limit import AGENTS, OBJECTS, Limits, Quota
+from nanny_ops.control.support.limit import AGENTS, OBJECTS, Limits, Quota
 
 #: The agents of a large fleet, and how often each is counted.
 FLEET, ROUNDS = 3000, 20

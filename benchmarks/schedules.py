@@ -13,15 +13,21 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks._figures import Figure, show
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.control.app import prepare
-from nanny_ops.control.services import occurrence, schedule, schedule_run, schedule_tick, window
-from nanny_ops.control.services.principal import Person
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import inventory, proxmox, rollout
-from nanny_ops.control.store import schedule as store
-from nanny_ops.control.store.database import Database, Tx, sqlite_url
-from nanny_ops.control.store.team import DEFAULT as TEAM
-from nanny_ops.control.store.window import START, Calendar
+from nanny_ops.control.db.database import Database, Tx, sqlite_url
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.rollouts.store import rollout_store as rollout
+from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import tick as schedule_tick
+from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.windows import occurrence
+from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select

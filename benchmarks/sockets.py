@@ -22,7 +22,7 @@ from websockets.uri import parse_uri
 from benchmarks._figures import Figure, show
 from benchmarks._plane import EMAIL, Plane, control_plane
 from benchmarks._process import KIB, cpu_seconds, memory
-from nanny_ops.cli.serve import allow_open_files
+from nanny_ops.cli.operator.server.serve import allow_open_files
 
 PATIENCE = 60.0
 QUESTION = json.dumps({"type": "start_agent", "payload": {"request": {"query": "Which guests need updates?"}}})

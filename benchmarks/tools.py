@@ -18,18 +18,22 @@ import msgspec
 from sqlalchemy import update
 
 from benchmarks._figures import Figure, show
+from nanny_ops.control.accounts.principal import HostAgent, Person
+from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.assistant import registry, triage
+from nanny_ops.control.assistant import registry, supply, triage
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.run_state import RunState
-from nanny_ops.control.services import inventory, rollup, series, supply, usage_summary
-from nanny_ops.control.services.principal import HostAgent, Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.proxmox import guests, nodes, storages
+from nanny_ops.control.fleet import inventory, rollup, series, usage_summary
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.orders.store import order_store as operation
+from nanny_ops.control.patching.store import package_store as package
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import operation, package, proxmox, upkeep, usage
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.proxmox_tables import guests, nodes, storages
-from nanny_ops.control.store.team import DEFAULT as TEAM
 from nanny_ops.protocol.clock import micros, now, stamp
 from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.inventory import InventoryReport

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from benchmarks._figures import Figure, show
 from nanny_ops.control.app import prepare
-from nanny_ops.control.store.database import Database, sqlite_url
+from nanny_ops.control.db.database import Database, sqlite_url
 from tests.fakes.simulated_year import Year
 
 

@@ -27,7 +27,7 @@ from release.wheelhouse import CACHE, PACKAGING, wheels_of
 HOME = "opt/nanny-agent"
 SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 #: Commands and their entry points.
-COMMANDS = {"nanny-agent": "nanny_ops.cli.node", "nanny-agent-helper": "nanny_ops.helper.app"}
+COMMANDS = {"nanny-agent": "nanny_ops.cli.node.main", "nanny-agent-helper": "nanny_ops.helper.app"}
 #: Parts of the project that the agent never imports; what they import is not in the package.
 NOT_FOR_AGENTS = (*AGENT.without, "nanny_ops/shipped_playbooks/")
 #: Folder of the repository -> where its files go.

@@ -13,7 +13,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
-from nanny_ops.control.web.router import router
+from nanny_ops.control.console.router import router
 from tests.browser import PATIENCE, chromium
 from tests.integration.control.conftest import PASSWORD
 from tests.tiers import is_full

@@ -12,15 +12,15 @@ from typing import Any
 import httpx
 import pytest
 
+from nanny_ops.control.accounts import users
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.control.app import make_keyring, open_database
-from nanny_ops.control.services import user as users
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store.proxmox_tables import reporters
+from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.protocol.clock import micros, now
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.sse import Reader
 from tests.integration.control.conftest import Server, client_of, make_server
-from tests.unit.control.services import batch_site
+from tests.unit.control import batch_site
 
 #: A question that needs a tool, one that needs none, and one that proposes an action.
 QUESTION, GREETING, CHANGE = "List all guests", "Hello", "Reboot web1"

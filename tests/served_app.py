@@ -18,11 +18,11 @@ from fastapi import FastAPI
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
-from nanny_ops.cli.serve import bind, uvicorn_config
-from nanny_ops.control.api.state import State
+from nanny_ops.cli.operator.server.serve import bind, uvicorn_config
+from nanny_ops.control.accounts import users as people
 from nanny_ops.control.app import create_app
-from nanny_ops.control.services import user as people
-from nanny_ops.control.services.limit import Limits
+from nanny_ops.control.http.state import State
+from nanny_ops.control.support.limit import Limits
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import make_server
 

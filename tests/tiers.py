@@ -1,6 +1,7 @@
 """What ``./run test repeats`` and ``full`` add, and how the tests of one run are shared among processes."""
 
 import os
+import re
 from collections.abc import Iterable
 
 import pytest
@@ -35,7 +36,7 @@ WAITING = (
     "tests/integration/test_proxmox_orders.py",
 )
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
-STORE = "tests/unit/control/store/"
+STORE = re.compile(r"tests/unit/control/(db/|\w+/(store/|test_store))")
 
 
 def is_full() -> bool:
@@ -116,7 +117,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark the repeats on PostgreSQL."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
-    if parameters.get("database") == "postgres" and not item.nodeid.startswith(STORE):
+    if parameters.get("database") == "postgres" and not STORE.match(item.nodeid):
         item.add_marker(pytest.mark.repeat)
 
 

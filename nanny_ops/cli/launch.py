@@ -10,12 +10,12 @@ from nanny_ops.cli.missing_extra import advice
 def operator() -> None:
     """Run ``nanny-ops``."""
     gc.set_threshold(20_000)  # the default slows down imports, and traverses a long list many times while it is built
-    _run("nanny-ops", "nanny_ops.cli.operator", "cli")
+    _run("nanny-ops", "nanny_ops.cli.operator.main", "cli")
 
 
 def node() -> None:
     """Run ``nanny-agent``."""
-    _run("nanny-agent", "nanny_ops.cli.node", "agent")
+    _run("nanny-agent", "nanny_ops.cli.node.main", "agent")
 
 
 def helper() -> None:

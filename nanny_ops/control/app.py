@@ -14,42 +14,44 @@ from fastapi import FastAPI
 
 from nanny_ops import __version__
 from nanny_ops.control import legacy, scheduler
-from nanny_ops.control.api import ROUTERS, openapi, problem, sub_path
-from nanny_ops.control.api.address import VERSION_PREFIX
-from nanny_ops.control.api.middleware import Gate
-from nanny_ops.control.api.router_loader import RouterLoader
-from nanny_ops.control.api.state import State
-from nanny_ops.control.api.streams import Streams
-from nanny_ops.control.bus import Bus
-from nanny_ops.control.driver import Driver
-from nanny_ops.control.executor import Executor
+from nanny_ops.control.accounts.keyring import Keyring, load_secret
+from nanny_ops.control.accounts.sessions import Sessions
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.admin import runtime_setting
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.database import Database, sqlite_url
+from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.http import ROUTERS, openapi, problem, sub_path
+from nanny_ops.control.http.address import VERSION_PREFIX
+from nanny_ops.control.http.middleware import Gate
+from nanny_ops.control.http.router_loader import RouterLoader
+from nanny_ops.control.http.state import State
+from nanny_ops.control.http.streams import Streams
+from nanny_ops.control.investigations.action import Approvals
+from nanny_ops.control.investigations.investigator import Investigator
+from nanny_ops.control.investigations.model import ModelAdvisor
+from nanny_ops.control.investigations.planner import Planner
+from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain, make_provider
-from nanny_ops.control.notifier import Notifier
-from nanny_ops.control.playbook_runner import PlaybookRunner
+from nanny_ops.control.notifications.notifier import Notifier
+from nanny_ops.control.orders.driver import Driver
+from nanny_ops.control.orders.executor import Executor
 from nanny_ops.control.playbooks.catalogue import Catalogue
+from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folders
-from nanny_ops.control.services import runtime_setting, script, signature
-from nanny_ops.control.services.investigation_action import Approvals
-from nanny_ops.control.services.investigation_model import ModelAdvisor
-from nanny_ops.control.services.investigation_planner import Planner
-from nanny_ops.control.services.investigator import Investigator
-from nanny_ops.control.services.keyring import Keyring, load_secret
-from nanny_ops.control.services.limit import Limits
-from nanny_ops.control.services.llm_cache import ModelCache
-from nanny_ops.control.services.process_metrics import ProcessMetrics
-from nanny_ops.control.services.session import Sessions
-from nanny_ops.control.services.signing import load_signer
+from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.scripts import signature
+from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import schema
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Database, sqlite_url
+from nanny_ops.control.support.limit import Limits
+from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.protocol.clock import micros, now
 
 log = structlog.get_logger()
 #: Every module with a router, and the path sections that it serves.
 SECTIONS = {
-    **{f"nanny_ops.control.api.{name}": sections for name, sections in ROUTERS.items()},
-    "nanny_ops.control.web.router": ("/console", "/device"),
+    **{f"nanny_ops.control.{name}": sections for name, sections in ROUTERS.items()},
+    "nanny_ops.control.console.router": ("/console", "/device"),
     "nanny_ops.control.legacy.api": ("/api/files", "/api/patches", "/api/reboot", "/api/scripts"),
 }
 

@@ -10,30 +10,27 @@ from functools import partial
 import structlog
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 
-from nanny_ops.control.services import (
-    breaker,
-    lease,
-    node_claim,
-    operation,
-    prune,
-    relocation,
-    retention,
-    rollout_approval,
-    rollup,
-    runtime_setting,
-    schedule_tick,
-    scheduled_scan,
-)
-from nanny_ops.control.services import investigation_trigger as triggers
-from nanny_ops.control.services.capacity import bounds_of
-from nanny_ops.control.services.process_metrics import ProcessMetrics
+from nanny_ops.control.admin import retention, runtime_setting
+from nanny_ops.control.agents import node_claim
+from nanny_ops.control.agents.store import duplicate_store as duplicate
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet import rollup
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.fleet.store.usage_store import Progress
+from nanny_ops.control.investigations import trigger as triggers
+from nanny_ops.control.orders import breaker, relocation
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operation
+from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.orders.store.breaker_store import open_count
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.output_store import Outputs
+from nanny_ops.control.patching import prune, scheduled_scan
+from nanny_ops.control.rollouts import approval as rollout_approval
+from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import duplicate, inventory, usage
-from nanny_ops.control.store.breaker import open_count
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.output import Outputs
-from nanny_ops.control.store.usage import Progress
+from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros, now
 

@@ -9,7 +9,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from playwright.sync_api import Page, expect
 
-from nanny_ops.control.services.signing import Signer
+from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.lab import demo_tour, lxc
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.demo import EMAIL, Demo, running

@@ -12,9 +12,9 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.cli import offline_key
-from nanny_ops.control.services.signing import Signer
-from nanny_ops.control.store.tables import script_signatures, scripts
+from nanny_ops.cli.operator.scripts import offline_key
+from nanny_ops.control.db.tables.core import script_signatures, scripts
+from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.protocol.operation import Outcome
 from tests.e2e.site import Post, Site, until
 from tests.integration.control.conftest import sign_in

@@ -13,12 +13,23 @@ from typing import Any
 import msgspec
 from sqlalchemy import select, update
 
-from nanny_ops.control.services import lease, order, parent_order, result, rollout, rollout_action, rollout_view, script
-from nanny_ops.control.services.principal import HostAgent, Person
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import inventory, proxmox, proxmox_tables, tables, wakeup
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.operation import NEVER, Operation
+from nanny_ops.control.accounts.principal import HostAgent, Person
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.db.tables import proxmox as proxmox_tables
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.patching import result
+from nanny_ops.control.rollouts import action as rollout_action
+from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.scripts import scripts as script
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
@@ -26,7 +37,7 @@ from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection
 from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
-from tests.unit.control.services.batch_site import PERSON, TEAM, guest
+from tests.unit.control.batch_site import PERSON, TEAM, guest
 
 _ORDERS = tables.operations
 _OPEN = select(_ORDERS).where(_ORDERS.c.status.in_(OPEN), _ORDERS.c.agent_id.is_not(None))

@@ -17,31 +17,30 @@ from zoneinfo import ZoneInfo
 import msgspec
 from sqlalchemy import func, select
 
-from nanny_ops.control.services import (
-    maintenance,
-    order,
-    rollout_action,
-    rollout_view,
-    schedule,
-    schedule_run,
-    session,
-    user,
-    window,
-)
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.store import maintenance as maintenances
-from nanny_ops.control.store import rollout as rollouts
-from nanny_ops.control.store import schedule_tables, tables
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.operation import NEVER
-from nanny_ops.control.store.rollout_tables import rollout_targets
+from nanny_ops.control.accounts import sessions as session
+from nanny_ops.control.accounts import users as user
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.db.tables import schedule as schedule_tables
+from nanny_ops.control.db.tables.rollout import rollout_targets
+from nanny_ops.control.maintenance import kind as maintenance
+from nanny_ops.control.maintenance import store as maintenances
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store.order_store import NEVER
+from nanny_ops.control.rollouts import action as rollout_action
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import Job, Machine, SimulatedFleet
-from tests.unit.control.services.batch_site import TEAM
+from tests.unit.control.batch_site import TEAM
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 #: Zone and day of the month of each site's window; in one month the clock changes during most of them.

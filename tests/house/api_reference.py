@@ -12,8 +12,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from nanny_ops import protocol
-from nanny_ops.control import api, legacy
+from nanny_ops import control, protocol
 from nanny_ops.control.app import create_app
 from nanny_ops.control.settings import Settings
 from tests.house import generated_page
@@ -137,8 +136,10 @@ def _type(schema: Schema, page: str = "") -> str:
 def classes() -> dict[str, type]:
     """Return the classes of records and request bodies by their names."""
     found: dict[str, type] = {}
-    for package in (legacy, api, protocol):
-        for module in pkgutil.iter_modules(package.__path__, package.__name__ + "."):
+    for package in (control, protocol):
+        for module in pkgutil.walk_packages(package.__path__, package.__name__ + "."):
+            if package is control and not {"api", "http", "legacy"} & set(module.name.split(".")):
+                continue
             held = vars(importlib.import_module(module.name))
             found |= {name: one for name, one in held.items() if inspect.isclass(one) and one.__module__ == module.name}
     return found

@@ -9,8 +9,9 @@ import click
 import typer.main
 
 from nanny_ops.agent import settings
-from nanny_ops.cli import node, operator
-from nanny_ops.cli.command_group import HELP_ALL, entry
+from nanny_ops.cli.node import main as node
+from nanny_ops.cli.operator import main as operator
+from nanny_ops.cli.operator.support.command_group import HELP_ALL, entry
 from nanny_ops.helper import app as helper
 from tests.house import generated_page
 from tests.house.generated_page import cell

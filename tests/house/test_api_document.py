@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from fastapi.routing import APIRoute
 
-from nanny_ops.cli.short_id import LISTS
-from nanny_ops.control.api.problem import FLAT
+from nanny_ops.cli.operator.support.short_id import LISTS
+from nanny_ops.control.http.problem import FLAT
 from tests.house import api_reference
 from tests.routers import ROUTERS
 

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from nanny_ops.cli import exit_code
-from nanny_ops.cli.node_restart import RESTART_EXIT_CODE
+from nanny_ops.cli.node.restart import RESTART_EXIT_CODE
+from nanny_ops.cli.terminal import exit_code
 from tests.house import command_reference
 from tests.house.tree import ROOT
 

@@ -36,7 +36,7 @@ LOADED_BY = {
 }
 #: Which files each extra must be enough for.
 ENOUGH_FOR = {
-    "agent": ["agent", "helper", "machine", "protocol", "errors", "cli/node.py"],
+    "agent": ["agent", "helper", "machine", "protocol", "errors", "cli/node/main.py"],
     "control": ["control", "protocol", "errors"],
     "lab": ["lab"],
     "client": ["client", "protocol", "errors", "machine/light_import.py", "machine/light_httpx.py"],

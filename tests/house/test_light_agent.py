@@ -25,7 +25,7 @@ def _loaded(module: str) -> set[str]:
 
 
 @pytest.mark.parametrize(
-    "module", ["nanny_ops.agent.app", "nanny_ops.cli.node", "nanny_ops.protocol.wire", "nanny_ops.helper.app"]
+    "module", ["nanny_ops.agent.app", "nanny_ops.cli.node.main", "nanny_ops.protocol.wire", "nanny_ops.helper.app"]
 )
 def test_nothing_heavy_is_loaded(module: str) -> None:
     if importlib.util.find_spec(module) is None:

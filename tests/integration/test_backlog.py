@@ -19,13 +19,13 @@ import uvicorn
 from nanny_ops.agent.client import ApiClient
 from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.spool import Reading, Spool
-from nanny_ops.control.api.state import State
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import metrics_store as metrics
 from nanny_ops.control.app import create_app
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.state import State
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import metrics
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.clock import micros, stamp
 from tests.integration.control.guide import LXC, METRICS
 

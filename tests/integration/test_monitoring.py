@@ -10,7 +10,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from tests.house.tree import ROOT
-from tests.unit.control.api.conftest import fleet
+from tests.unit.control.app_fixtures import fleet
 from tests.unit.control.conftest import empty_store, now
 
 __all__ = ["empty_store", "fleet", "now"]

@@ -7,7 +7,7 @@ from pathlib import Path
 import pexpect
 import pytest
 
-from tests.unit.cli.test_completion import PROGRAM, plane
+from tests.unit.cli.operator.support.test_completion import PROGRAM, plane
 
 __all__ = ["plane"]
 

@@ -10,8 +10,8 @@ import pytest
 from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
-from nanny_ops.control.services import user
-from nanny_ops.control.store import engine
+from nanny_ops.control.accounts import users as user
+from nanny_ops.control.db import engine
 from tests.memory_disk import in_memory
 from tests.unit.control.statement_cache import create_sharing_engine
 

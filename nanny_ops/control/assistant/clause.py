@@ -12,7 +12,7 @@ from nanny_ops.control.assistant.quantity import UNIT, quantities
 from nanny_ops.control.assistant.target_filter import Filter, labels_of
 from nanny_ops.control.assistant.tools.inventory import addresses_of
 from nanny_ops.control.assistant.tools.updates import FAMILIES, expand
-from nanny_ops.control.store import window as windows
+from nanny_ops.control.windows import store as windows
 
 #: Characters of a message that are read as its question, and places at which it is split.
 MAX_QUESTION, MAX_PIECES = 600, 16

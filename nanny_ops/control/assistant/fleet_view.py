@@ -11,21 +11,24 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import Any
 
-from nanny_ops.control.services import series, upkeep, usage, usage_summary
-from nanny_ops.control.services.agent import is_silent
-from nanny_ops.control.services.data_source import Sources, reading_of, sources_of
-from nanny_ops.control.services.fleet import MAX_ROWS
-from nanny_ops.control.services.principal import Person
-from nanny_ops.control.services.rollup import DAY
-from nanny_ops.control.services.usage_summary import DaySummary
-from nanny_ops.control.services.validators import tags
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import series, usage, usage_summary
+from nanny_ops.control.fleet.data_source import Sources, reading_of, sources_of
+from nanny_ops.control.fleet.fleet import MAX_ROWS
+from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.control.fleet.usage_summary import DaySummary
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store import proxmox, selection, storage
-from nanny_ops.control.store.agent import Agent
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.inventory import chunks
+from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_list import plain

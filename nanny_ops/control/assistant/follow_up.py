@@ -19,7 +19,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.intent import search
 from nanny_ops.control.assistant.run_state import PREVIOUS, Memory
 from nanny_ops.control.assistant.target_filter import MAX_ROWS
-from nanny_ops.control.store import operation as orders
+from nanny_ops.control.orders.store import order_store as orders
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall
 from nanny_ops.protocol.investigation import MAX_ISSUE

@@ -5,8 +5,10 @@ from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.services import occurrence, schedule_conflict, selection
-from nanny_ops.control.store import schedule as schedules
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.schedules import conflict as schedule_conflict
+from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.windows import occurrence
 
 
 class BusySlot(NamedTuple):

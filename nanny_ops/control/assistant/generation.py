@@ -8,15 +8,16 @@ from typing import Any
 
 from msgspec import convert
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant import reference, registry, reporting, triage
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.run_state import RunState
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.documents import corpus, corpus_builtin, generation, synthetic, telemetry
+from nanny_ops.control.documents.store import generation_store as store
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.orders.jobs import Job
 from nanny_ops.control.playbooks import draft
-from nanny_ops.control.services import corpus, corpus_builtin, generation, investigation, synthetic, telemetry
-from nanny_ops.control.services.job import Job
-from nanny_ops.control.services.principal import Person
-from nanny_ops.control.store import generation as store
-from nanny_ops.control.store.database import Tx
 from nanny_ops.protocol.generation import ContentRequest
 
 #: Rows of a table, and quoted documents, by length.

@@ -17,13 +17,13 @@ from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import Context, RunState
 from nanny_ops.control.assistant.target_filter import Filter
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.investigations.model import check_budgets
+from nanny_ops.control.investigations.transcripts import add_tokens
 from nanny_ops.control.llm.answer import read_object
 from nanny_ops.control.llm.placeholder import PLACEHOLDER, Placeholders, map_texts
 from nanny_ops.control.llm.provider import Prompt
-from nanny_ops.control.services.investigation_model import check_budgets
-from nanny_ops.control.services.transcript import add_tokens
-from nanny_ops.control.store import operation as orders
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.orders.store import order_store as orders
 from nanny_ops.errors import ModelFailed, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, Evidence, Recommendation, ToolCall
 from nanny_ops.protocol.investigation import ChatMessage

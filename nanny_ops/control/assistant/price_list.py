@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
-from nanny_ops.control.services.capacity import DISK, VOLUME
-from nanny_ops.control.services.supply import gibibytes, parse_specifications
-from nanny_ops.control.store import supply as store
-from nanny_ops.control.store.supply import Option
+from nanny_ops.control.assistant.store import supply_store as store
+from nanny_ops.control.assistant.store.supply_store import Option
+from nanny_ops.control.assistant.supply import gibibytes, parse_specifications
+from nanny_ops.control.orders.capacity import DISK, VOLUME
 
 HOURS_PER_MONTH = 730
 SHAPES = {"lxc": "lxc_shape", "qemu": "vm_shape"}

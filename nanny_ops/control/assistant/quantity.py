@@ -4,7 +4,7 @@ import re
 from typing import Any
 
 from nanny_ops.control.assistant.intent import search
-from nanny_ops.control.services.supply import gibibytes
+from nanny_ops.control.assistant.supply import gibibytes
 
 UNIT = r"[mgt]i?b?|gigs?|cores?|v?cpus?|percent|[hd]|hours?|days?|weeks?|months?|years?|minutes?"
 _SPAN = "hour|day|week|month|quarter|year"

@@ -7,15 +7,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant import registry, reporting
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.tool import insufficient
-from nanny_ops.control.services import corpus_builtin, investigation
-from nanny_ops.control.services import reference as references
-from nanny_ops.control.services import run as runs
-from nanny_ops.control.services.principal import Person
+from nanny_ops.control.chat import chat_run as runs
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.documents import corpus_builtin
+from nanny_ops.control.documents import reference as references
+from nanny_ops.control.investigations import kind as investigation
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store.database import Tx
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import stamp

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import datetime
 from functools import cache
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant.fleet_view import FleetView, missing
 from nanny_ops.control.assistant.run_state import Context
 from nanny_ops.control.assistant.tool import Computation, Tool
@@ -26,11 +27,10 @@ from nanny_ops.control.assistant.tools import (
     tuning,
     updates,
 )
-from nanny_ops.control.services import corpus_builtin
-from nanny_ops.control.services.computation import compute
-from nanny_ops.control.services.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.documents import corpus_builtin
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.assistant import ToolInfo, ToolResult
 
 _MODULES = (

@@ -6,17 +6,17 @@ from typing import Any
 
 from msgspec import convert, to_builtins
 
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant import supervisor
 from nanny_ops.control.assistant.run_state import STEPS, Context, Memory, RunState
-from nanny_ops.control.services import audit
-from nanny_ops.control.services import run as service
-from nanny_ops.control.services.job import Job
-from nanny_ops.control.services.principal import Person
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import run as store
-from nanny_ops.control.store import thread as threads
-from nanny_ops.control.store.audit_actor import CALLER
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.chat import chat_run as service
+from nanny_ops.control.chat.store import run_store as store
+from nanny_ops.control.chat.store import thread_store as threads
+from nanny_ops.control.db.audit_actor import CALLER
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.orders.jobs import Job
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import STEP_FINISHED, STEP_STARTED
 

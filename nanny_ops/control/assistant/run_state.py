@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.services.llm_cache import ModelCache
-from nanny_ops.control.services.principal import Person
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store.database import Database
 from nanny_ops.protocol.assistant import Action, Evidence, Findings, RunResults, ToolCall
 
 #: Each step's key in the results, and the name of its sub-agent.

@@ -16,7 +16,7 @@ from nanny_ops.control.assistant.model_advice import ModelAdvice
 from nanny_ops.control.assistant.run_state import STEPS, Context, Emit, Memory, RunState
 from nanny_ops.control.assistant.tool_calls import ToolCalls, retry
 from nanny_ops.control.assistant.tool_calls import execute_action as execute_action
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.db.database import Tx
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.assistant import Action, Evidence, Findings, Recommendation, Report, ToolCall, Triage
 from nanny_ops.protocol.run import REASONING

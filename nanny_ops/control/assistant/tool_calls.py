@@ -12,8 +12,8 @@ from msgspec import to_builtins
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import PREVIOUS, STEPS, Context, Emit, RunState
-from nanny_ops.control.store import operation as orders
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store as orders
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.assistant import Action, ActionOutcome, Evidence, ToolCall, ToolResult
 from nanny_ops.protocol.operation import ENDED, Status

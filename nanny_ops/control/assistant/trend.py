@@ -6,8 +6,8 @@ from statistics import median
 from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import GIB
-from nanny_ops.control.services.rollup import SLOTS
-from nanny_ops.control.services.usage_summary import DaySummary
+from nanny_ops.control.fleet.rollup import SLOTS
+from nanny_ops.control.fleet.usage_summary import DaySummary
 
 #: Samples that statistics need, points that a trend needs and uses, and days beyond which no forecast is made.
 MIN_SAMPLES, MIN_POINTS, MAX_POINTS, HORIZON = 12, 3, 100, 3650

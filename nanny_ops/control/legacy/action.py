@@ -14,15 +14,15 @@ from pydantic import ConfigDict, TypeAdapter, ValidationError
 from pydantic.dataclasses import dataclass as checked
 from pydantic_core import from_json
 
-from nanny_ops.control.api.problem import flat, from_validation
-from nanny_ops.control.api.state import Take, host_agent, peer_of, person, set_dialect, state_of
+from nanny_ops.control.agents import agent_service as agents
+from nanny_ops.control.agents import metrics as readings
+from nanny_ops.control.agents.agent_service import health
+from nanny_ops.control.agents.enrollment import REFRESH_DAYS
+from nanny_ops.control.agents.store import agent_store as store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.http.problem import flat, from_validation
+from nanny_ops.control.http.state import Take, host_agent, peer_of, person, set_dialect, state_of
 from nanny_ops.control.legacy.metrics import LegacyMetrics, to_reading
-from nanny_ops.control.services import agent as agents
-from nanny_ops.control.services import metrics as readings
-from nanny_ops.control.services.agent import health
-from nanny_ops.control.services.enrollment import REFRESH_DAYS
-from nanny_ops.control.store import agent as store
-from nanny_ops.control.store.agent import Agent
 from nanny_ops.errors import (
     AccessDenied,
     AuthorizationPending,
@@ -174,7 +174,7 @@ async def _list(request: Request, _body: Json, _take: Take) -> Json:
 
 
 async def _revoke(request: Request, body: Json, _take: Take) -> Json:
-    from nanny_ops.control.api.agent import revoke_agent  # routers load at their first use
+    from nanny_ops.control.agents.api.agent import revoke_agent  # routers load at their first use
 
     await revoke_agent(_agent_id(body), await person(request), state_of(request))
     return {"success": True, "message": "agent revoked"}
@@ -203,7 +203,7 @@ ACTIONS: dict[str, Callable[[Request, Json, Take], Awaitable[Json]]] = {
 
 
 async def _command(request: Request, body: Any) -> Any:
-    from nanny_ops.control.api.enrollment import enroll_agent  # routers load at their first use
+    from nanny_ops.control.agents.api.enrollment import enroll_agent  # routers load at their first use
 
     return await enroll_agent(body, request, state_of(request), peer_of(request))
 

@@ -7,21 +7,21 @@ from typing import Any
 import structlog
 from fastapi import Request, Response
 
-from nanny_ops.control.api import result
-from nanny_ops.control.api.operation import to_answer
-from nanny_ops.control.api.problem import FLAT
-from nanny_ops.control.api.router_loader import Router
-from nanny_ops.control.api.state import AsAgent, AsAnyone, Control, outputs_of
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.problem import FLAT
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsAgent, AsAnyone, Control, outputs_of
 from nanny_ops.control.legacy import order as orders
 from nanny_ops.control.legacy import reboot as reboots
-from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import result as results
-from nanny_ops.control.services import script as scripts
-from nanny_ops.control.services.capacity import bounds_of
-from nanny_ops.control.services.lease import Reply
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.output import Stream
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.api.lease import to_answer
+from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.orders.leases import Reply
+from nanny_ops.control.orders.store.output_store import Stream
+from nanny_ops.control.patching import result as results
+from nanny_ops.control.patching.api import result
+from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
 

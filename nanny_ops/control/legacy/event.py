@@ -5,8 +5,8 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.legacy.order import to_legacy
-from nanny_ops.control.services.principal import HostAgent
 from nanny_ops.protocol.dialect import NANNYAGENT
 
 #: Names of fields, by the report that has them.

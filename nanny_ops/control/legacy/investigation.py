@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from nanny_ops.control.services.investigation_step import NO_RESULT, result_of
-from nanny_ops.control.services.investigator import Turn
+from nanny_ops.control.investigations.investigator import Turn
+from nanny_ops.control.investigations.step import NO_RESULT, result_of
 from nanny_ops.diagnosis import catalogue, trace
 from nanny_ops.protocol.diagnosis import (
     CommandResult,

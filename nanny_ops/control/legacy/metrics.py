@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
-from nanny_ops.control.services.principal import HostAgent
+from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.metrics import Amount, Percent, SystemMetrics, Text

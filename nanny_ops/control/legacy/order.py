@@ -8,14 +8,14 @@ import re
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.services import lease
-from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services.capacity import Bounds
-from nanny_ops.control.services.patch_option import script_arguments
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.script import Script
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.capacity import Bounds
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.options import script_arguments
+from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import ENDED, Ack, Kind, Outcome, Status
 from nanny_ops.protocol.package_list import parse

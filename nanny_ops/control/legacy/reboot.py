@@ -7,15 +7,16 @@ report of the hour after that still corrects it.
 
 from datetime import datetime, timedelta
 
-from nanny_ops.control.services import lease, order
-from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.services.proxmox import Uptimes
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import operation as rows
-from nanny_ops.control.store import reboot as store
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.proxmox import Uptimes
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.store import reboot_store as store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import OPEN, Ack, Outcome, Status

@@ -21,7 +21,7 @@ from urllib.parse import unquote_plus
 
 import apprise
 
-from nanny_ops.control.services.outbound import check_address
+from nanny_ops.control.support.outbound import check_address
 from nanny_ops.errors import NannyError, ServiceFailed, ValidationFailed
 
 #: Plugins that act on this machine or cannot work without its files.

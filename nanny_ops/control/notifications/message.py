@@ -7,14 +7,13 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, get_args
 
-from nanny_ops.control.notifications import rule
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance.store import progress_of
+from nanny_ops.control.notifications import rule, store
 from nanny_ops.control.notifications.rule import Record
-from nanny_ops.control.services import maintenance_plan
-from nanny_ops.control.store import notification as store
-from nanny_ops.control.store import operation as orders
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.event import Event
-from nanny_ops.control.store.maintenance import progress_of
+from nanny_ops.control.orders.store import order_store as orders
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status

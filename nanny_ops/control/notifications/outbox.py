@@ -11,13 +11,12 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from nanny_ops.control.notifications import message, rule, sender
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.events.fleet_events import subject
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.notifications import message, rule, sender, store
+from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
-from nanny_ops.control.services.change import subject
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import notification as store
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.notification import Delivery, Target
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.notification import Notification, NotificationDelivery

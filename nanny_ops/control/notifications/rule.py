@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Any
 
-from nanny_ops.control.store import notification as store
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.notification import Target
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.notifications import store
+from nanny_ops.control.notifications.store import Target
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
 

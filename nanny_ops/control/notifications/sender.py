@@ -14,7 +14,7 @@ from datetime import datetime
 from functools import partial
 
 from nanny_ops.control.notifications import webhook_body
-from nanny_ops.control.services import outbound
+from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.notification import Notification

@@ -9,16 +9,16 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.notifications import rule, sender
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.activity.event import ENDS
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.fleet_events import KINDS
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.notifications import rule, sender, store
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.control.services import audit, secret_box
-from nanny_ops.control.services.change import KINDS
-from nanny_ops.control.services.event import ENDS
-from nanny_ops.control.services.principal import Person
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import notification as store
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.notification import Target
+from nanny_ops.control.notifications.store import Target
+from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget

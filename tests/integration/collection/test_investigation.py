@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.store import agent as agents
+from nanny_ops.control.agents.store import agent_store as agents
 from tests.fakes.model import resolution
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in

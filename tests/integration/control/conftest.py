@@ -17,14 +17,14 @@ import pytest
 from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import team_store as teams
 from nanny_ops.control.app import open_database, prepare
-from nanny_ops.control.services import user as users
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import memberships
+from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.tables import memberships
-from nanny_ops.control.store.tables import teams as team_table
 from nanny_ops.protocol.clock import micros, now
 from tests import forked_program
 from tests.unit.control.sqlite_store import FILE, with_store

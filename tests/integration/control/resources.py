@@ -8,8 +8,8 @@ from typing import Any
 
 import httpx
 
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import offline_schedule as offline_orders
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.schedules.store import offline_schedule_store as offline_orders
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import START, Server, enrol_by

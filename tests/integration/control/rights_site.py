@@ -9,8 +9,8 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from nanny_ops.control.accounts import users as people
 from nanny_ops.control.legacy.order import file_name
-from nanny_ops.control.services import user as people
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.feature import ANNOUNCED

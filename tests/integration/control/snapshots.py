@@ -1,10 +1,10 @@
 """A snapshot and an order to remove it, written as agents and people would have."""
 
-from nanny_ops.control.store import operation as operations
-from nanny_ops.control.store import snapshot as snapshots
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.snapshot import Snapshot
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import snapshot_store as snapshots
+from nanny_ops.control.fleet.store.snapshot_store import Snapshot
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.order_store import Operation
 from nanny_ops.protocol.clock import micros, now
 from tests.integration.control.conftest import Server
 

@@ -8,8 +8,8 @@ import pytest
 from sqlalchemy.exc import OperationalError, ProgrammingError
 from structlog.testing import capture_logs
 
-from nanny_ops.cli.serve import refuse_open_bind
-from nanny_ops.control.services import thread
+from nanny_ops.cli.operator.server.serve import refuse_open_bind
+from nanny_ops.control.chat import threads as thread
 from nanny_ops.errors import SettingsError
 from tests.integration.control.conftest import PASSWORD, email
 from tests.served_app import (

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import httpx
 import pytest
 
-from nanny_ops.control.store import agent as agents
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.protocol.clock import micros, parse_stamp
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.guide import METRICS, NODE

@@ -10,7 +10,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import audit as cli
+from nanny_ops.cli.operator.accounts import audit as cli
 from nanny_ops.errors import Forbidden, SettingsError
 from tests.integration.control.conftest import PASSWORD, Server, email, enrol_by, make_server, sign_in
 from tests.integration.control.listener import deliver, order

@@ -13,7 +13,7 @@ import httpx
 import pytest
 from playwright.sync_api import Page, expect
 
-from nanny_ops.control.web.chat import EXAMPLES
+from nanny_ops.control.chat.pages.chat import EXAMPLES
 from tests.console import OpenConsole, check_page, chromium, open_console
 from tests.conversation import (
     CHANGE,

@@ -6,7 +6,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import agent
+from nanny_ops.cli.operator.agents import agent
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from tests.integration.control.conftest import Server
 

@@ -6,7 +6,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli.operator import app
+from nanny_ops.cli.operator.main import app
 from tests.conversation import (
     CHANGE,
     GREETING,

@@ -11,7 +11,11 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import agent, login, patch, proxmox, script, user
+from nanny_ops.cli.operator.accounts import login, user
+from nanny_ops.cli.operator.agents import agent
+from nanny_ops.cli.operator.fleet import proxmox
+from nanny_ops.cli.operator.patching import patch
+from nanny_ops.cli.operator.scripts import script
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, SettingsError, Unauthorized
 from tests.integration.control.conftest import PASSWORD, Agent, Server, email
 from tests.integration.control.listener import deliver, eventually, order

@@ -6,7 +6,7 @@ from pathlib import Path
 import httpx
 from typer.testing import CliRunner
 
-from nanny_ops.cli import login, logout, whoami
+from nanny_ops.cli.operator.accounts import login, logout, whoami
 from nanny_ops.errors import NotSignedIn
 from tests.integration.control.conftest import PASSWORD, Server, email
 

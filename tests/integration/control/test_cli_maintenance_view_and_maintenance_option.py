@@ -10,7 +10,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.proxmox import node
+from nanny_ops.cli.operator.fleet.proxmox import node
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.drain import HaRules
 from tests.integration.control.conftest import Agent, Server

@@ -10,10 +10,10 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import notification
+from nanny_ops.cli.operator.notifications import notification
 from nanny_ops.client import Client
 from nanny_ops.client.notification import PATH
-from nanny_ops.control.api.notification import router
+from nanny_ops.control.notifications.api import router
 from tests.fakes.receiver import serve_hook, serve_mail
 from tests.integration.control.conftest import Server, make_server, sign_in
 

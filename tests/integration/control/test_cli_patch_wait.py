@@ -14,7 +14,7 @@ import httpx
 import pytest
 import typer
 
-from nanny_ops.cli import patch_wait
+from nanny_ops.cli.operator.patching import patch_wait
 from nanny_ops.errors import Unreachable
 from tests.house.tree import ROOT
 from tests.integration.control.conftest import Agent, Server

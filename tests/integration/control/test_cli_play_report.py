@@ -6,7 +6,7 @@ import uuid
 
 from ansible_collections.nanny.ops.plugins.module_utils import play
 
-from nanny_ops.cli import play_report
+from nanny_ops.cli.operator.playbooks import play_report
 from tests.integration.control.test_cli_signing_key import call
 
 

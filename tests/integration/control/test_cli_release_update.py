@@ -3,7 +3,7 @@
 import json
 import uuid
 
-from nanny_ops.cli import agent, release, update
+from nanny_ops.cli.operator.agents import agent, release, update
 from nanny_ops.errors import SettingsError
 from tests.fakes.release import archive
 from tests.integration.control.test_cli_signing_key import call

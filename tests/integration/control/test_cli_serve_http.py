@@ -5,7 +5,7 @@ import socket
 import httpx
 import pytest
 
-from nanny_ops.cli.serve_http import HEAD_CAP
+from nanny_ops.cli.operator.server.serve_http import HEAD_CAP
 
 
 @pytest.mark.parametrize("line", [b"Cookie: " + b"a" * HEAD_CAP, b"a: b\r\n" * (HEAD_CAP // 6)], ids=["long", "many"])

@@ -6,7 +6,7 @@ from typing import Any
 import httpx
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import script, signing_key
+from nanny_ops.cli.operator.scripts import script, signing_key
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from tests.integration.control.conftest import Server
 from tests.saved_file import SAVES

@@ -7,7 +7,7 @@ import pytest
 from pydantic import SecretStr
 
 from nanny_ops import __version__
-from nanny_ops.control.services import dependency
+from nanny_ops.control.admin import dependency
 from nanny_ops.errors import Unavailable
 from tests.served_app import (
     PATIENCE,

@@ -80,7 +80,7 @@ def test_a_used_and_an_expired_code_are_refused(
     late = start(anonymous)
     from sqlalchemy import update
 
-    from nanny_ops.control.store.tables import device_codes
+    from nanny_ops.control.db.tables.core import device_codes
 
     just_now = micros(now()) - 1  # retention may delete an older code at any moment
     aged = update(device_codes).where(device_codes.c.user_code == late["user_code"]).values(expires_at=just_now)

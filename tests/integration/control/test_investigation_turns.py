@@ -10,8 +10,8 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator import app
-from nanny_ops.control.store import agent as agents
+from nanny_ops.cli.operator.main import app
+from nanny_ops.control.agents.store import agent_store as agents
 from tests.fakes.model import EPISODE, ModelServer, resolution, serve_model, step
 from tests.integration.control.conftest import Agent, Server, make_server, sign_in
 from tests.integration.control.conversation import Conversation, investigating

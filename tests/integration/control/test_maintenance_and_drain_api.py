@@ -6,7 +6,7 @@ import httpx
 
 from nanny_ops.client import Client
 from nanny_ops.client.maintenance import PATH
-from nanny_ops.control.store import agent as agents
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 

@@ -15,7 +15,7 @@ import httpx
 import pytest
 from websockets.sync.client import connect
 
-from nanny_ops.control.services.certificate import issue, make_authority
+from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
 from tests.processes import TIME_LIMIT

@@ -13,7 +13,7 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.cli import backup
+from nanny_ops.cli.operator.server import backup
 from nanny_ops.control.playbooks import process_tree
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import Server, make_server, sign_in

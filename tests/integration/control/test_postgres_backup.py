@@ -6,7 +6,7 @@ from pathlib import Path
 
 from sqlalchemy import create_engine, inspect, text
 
-from nanny_ops.cli.backup import make, restore
+from nanny_ops.cli.operator.server.backup import make, restore
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.settings_loader import load
 from tests.unit.control.conftest import emptied

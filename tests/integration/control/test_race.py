@@ -10,29 +10,32 @@ from typing import Any, TypeVar
 
 import pytest
 
-from nanny_ops.control.services import breaker, lease, relocation
-from nanny_ops.control.services import operation as operations
-from nanny_ops.control.services import package_exception as exceptions
-from nanny_ops.control.services import patch_batch as batches
-from nanny_ops.control.services.breaker import Pause
-from nanny_ops.control.services.capacity import Bounds
-from nanny_ops.control.services.principal import HostAgent
-from nanny_ops.control.store import inventory, schema, storage
-from nanny_ops.control.store import operation as rows
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.patch_batch import Batch
-from nanny_ops.control.store.patch_batch import add as add_batch
-from nanny_ops.control.store.storage import Storage
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.control.orders import breaker, relocation
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.breaker import Pause
+from nanny_ops.control.orders.capacity import Bounds
+from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import batches
+from nanny_ops.control.patching import hold_admin as exceptions
+from nanny_ops.control.patching.store.batch_store import Batch
+from nanny_ops.control.patching.store.batch_store import add as add_batch
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
+from tests.unit.control import batch_site
+from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.conftest import NOW, emptied
-from tests.unit.control.services import batch_site
-from tests.unit.control.services.batch_site import PERSON, TEAM
-from tests.unit.control.services.test_operation import order
+from tests.unit.control.orders.test_lifecycle import order
 
 pytestmark = [pytest.mark.postgres, pytest.mark.rows("R5")]
 T = TypeVar("T")

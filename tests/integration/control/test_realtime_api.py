@@ -10,9 +10,9 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli import agent as agent_command
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store.database import Tx
+from nanny_ops.cli.operator.agents import agent as agent_command
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store as events
 from nanny_ops.protocol.clock import micros, now
 from nanny_ops.protocol.realtime import HEARTBEAT
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.assistant.registry import TOOLS
-from nanny_ops.control.web.router import router as console
+from nanny_ops.control.console.router import router as console
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
 from tests.fakes.release import archive

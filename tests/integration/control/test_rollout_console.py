@@ -11,7 +11,7 @@ from nanny_ops.protocol.clock import now
 from tests.console import OpenConsole, check_page, chromium, open_console
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.integration.control.conftest import make_server
-from tests.unit.control.services import rollout_site
+from tests.unit.control.rollouts import site as rollout_site
 
 __all__ = ["chromium", "open_console"]
 MARKUP = "<img src=x onerror=alert(1)>\u202e"

@@ -6,9 +6,9 @@ from datetime import timedelta
 import httpx
 import pytest
 
-from nanny_ops.control.api.run_stream import PAGE
+from nanny_ops.control.accounts.sessions import ACCESS_TOKEN_LIFETIME
 from nanny_ops.control.app import make_keyring
-from nanny_ops.control.services.session import ACCESS_TOKEN_LIFETIME
+from nanny_ops.control.chat.api.run_stream import PAGE
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.sse import Reader
 from tests.conversation import (

@@ -11,7 +11,7 @@ from nanny_ops.control.app import open_database
 from nanny_ops.protocol.clock import now
 from tests.console import OpenConsole, check_page, chromium, open_console
 from tests.integration.control.conftest import make_server, sign_in
-from tests.unit.control.services import batch_site
+from tests.unit.control import batch_site
 
 __all__ = ["chromium", "open_console"]
 NEXT_MONTH = f"{now().replace(day=1) + timedelta(days=31):%Y-%m}"

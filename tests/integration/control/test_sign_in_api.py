@@ -11,8 +11,8 @@ import pytest
 from playwright.sync_api import Page, expect
 from pydantic import SecretStr
 
-from nanny_ops.control.services import identity, oidc
-from nanny_ops.control.services.certificate import issue, make_authority
+from nanny_ops.control.accounts import identity, oidc
+from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.browser import chromium, tab
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider

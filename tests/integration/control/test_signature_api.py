@@ -12,8 +12,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import offline_key, script, signing_key
-from nanny_ops.control.services.signing import Signer
+from nanny_ops.cli.operator.scripts import offline_key, script, signing_key
+from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.signature import decode, key_message, script_message
 from tests.integration.control.conftest import Agent, Server

@@ -12,11 +12,11 @@ import pytest
 from structlog.testing import capture_logs
 from websockets.exceptions import ConnectionClosed
 
-from nanny_ops.control.api import socket_connection
-from nanny_ops.control.api.websocket import hub_of
-from nanny_ops.control.services import thread
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import run as runs
+from nanny_ops.control.chat import threads as thread
+from nanny_ops.control.chat.api import socket_connection
+from nanny_ops.control.chat.api.websocket import hub_of
+from nanny_ops.control.chat.store import run_store as runs
+from nanny_ops.control.events.store import event_store as events
 from tests.served_app import (
     FRONTEND,
     PATIENCE,

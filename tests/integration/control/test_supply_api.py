@@ -6,7 +6,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.supply import app
+from nanny_ops.cli.operator.assistant.supply import app
 from nanny_ops.client.supply import PATH
 from tests.conversation import error_of, token_of
 

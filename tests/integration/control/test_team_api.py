@@ -11,10 +11,10 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli import operator
+from nanny_ops.cli.operator import main as operator
+from nanny_ops.control.admin.store.team_content_store import UNMOVED_TABLES
 from nanny_ops.control.app import open_database
-from nanny_ops.control.store.schema import METADATA
-from nanny_ops.control.store.team_content import UNMOVED_TABLES
+from nanny_ops.control.db.schema import METADATA
 from nanny_ops.errors import NotFound
 from tests.integration.control import test_tenancy_api as tenancy
 from tests.integration.control.conftest import PASSWORD, Server, enrol_by, make_server, sign_in

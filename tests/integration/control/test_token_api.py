@@ -14,7 +14,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli import token as cli
+from nanny_ops.cli.operator.accounts import token as cli
 from nanny_ops.errors import NotFound
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
 from tests.processes import TIME_LIMIT

@@ -15,8 +15,8 @@ import pytest
 from mcp import Client, MCPError, StdioServerParameters
 from mcp.client.streamable_http import streamable_http_client
 
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.control.app import open_database
-from nanny_ops.control.store import agent as agents
 from nanny_ops.protocol.clock import micros, now
 from tests.conversation import ask, error_of, new_person, token_of
 from tests.integration.control.conftest import Server, make_server

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page
 
-from nanny_ops.control.api import socket_connection
 from nanny_ops.control.assistant import supervisor
+from nanny_ops.control.chat.api import socket_connection
 from nanny_ops.errors import RunFailed
 from tests.browser import chromium, tab
 from tests.served_app import (

@@ -15,11 +15,11 @@ import msgspec
 from nanny_ops.agent import spool
 from nanny_ops.agent.enrollment import TokenStore, to_file
 from nanny_ops.agent.trust import pin
-from nanny_ops.control.services import user as users
-from nanny_ops.control.store import proxmox as inventory
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.proxmox_tables import clusters
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.proxmox import clusters
+from nanny_ops.control.fleet.store import proxmox_store as inventory
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.protocol.enrollment import TokenAnswer

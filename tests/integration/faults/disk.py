@@ -11,7 +11,7 @@ from typing import Any
 from sqlalchemy import event
 
 from nanny_ops.agent.spool import Spool
-from nanny_ops.control.store.database import Database, sqlite_url
+from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.errors import DiskFull
 
 

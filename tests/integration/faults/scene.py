@@ -14,13 +14,14 @@ from sqlalchemy import func, select
 
 from nanny_ops.agent.enrollment import TokenStore, to_file
 from nanny_ops.agent.trust import pin
-from nanny_ops.control.services import user as users
-from nanny_ops.control.store import audit, duplicate
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import operation as store
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.output import Outputs
-from nanny_ops.control.store.tables import audit as audit_table
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import audit_store as audit
+from nanny_ops.control.agents.store import duplicate_store as duplicate
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import audit as audit_table
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.protocol.clock import micros

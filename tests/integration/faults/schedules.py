@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 
-from nanny_ops.control.api.streams import BACKLOG
+from nanny_ops.control.http.streams import BACKLOG
 from tests.fakes.life import Fate
 from tests.integration.faults.disk import FullDisk
 from tests.integration.faults.scene import Ends, Scene

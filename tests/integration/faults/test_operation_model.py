@@ -31,10 +31,10 @@ from hypothesis.stateful import (
 )
 from sqlalchemy import select
 
-from nanny_ops.control.services import duplicate
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.operation import Operation
-from nanny_ops.control.store.tables import events, operations
+from nanny_ops.control.agents import duplicate
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import events, operations
+from nanny_ops.control.orders.store.order_store import Operation
 from nanny_ops.protocol.operation import ENDED, MOVES, OPEN, Status
 from tests.fakes.life import never
 from tests.fakes.virtual_time import VirtualLoop, play

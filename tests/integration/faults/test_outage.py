@@ -22,10 +22,10 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.agent.link import Link
 from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.spool import Reading, Spool
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.tables import metrics
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import metrics
 from nanny_ops.protocol.clock import micros, stamp
 from tests.fakes.life import Life
 from tests.fakes.virtual_time import VirtualClock, play

@@ -36,10 +36,10 @@ from hypothesis.stateful import (
 )
 from sqlalchemy import select
 
-from nanny_ops.control.services import patch
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store.database import Tx
-from nanny_ops.control.store.tables import scripts
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import scripts
+from nanny_ops.control.patching import kind as patch
 from nanny_ops.machine import integrity
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.operation import ENDED, Status

@@ -14,9 +14,9 @@ from fastapi.testclient import TestClient
 from nanny_ops.agent.offline_schedule import NAME, OfflineScheduler
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
-from nanny_ops.control.services import schedule_run
-from nanny_ops.control.services import signature as signatures
-from nanny_ops.control.store import inventory
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.control.scripts import signature as signatures
 from nanny_ops.machine import key_trust
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.signature import verify
@@ -25,9 +25,9 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.offline_schedule import schedule_message
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
-from tests.unit.control.api.conftest import fleet
+from tests.unit.control.app_fixtures import fleet
+from tests.unit.control.batch_site import TEAM, guest
 from tests.unit.control.conftest import empty_store, now
-from tests.unit.control.services.batch_site import TEAM, guest
 
 __all__ = ["empty_store", "fleet", "now"]
 ALLOWED = Policy(offline_windows=True)

@@ -10,7 +10,7 @@ from importlib import metadata
 import pytest
 
 from nanny_ops.cli.missing_extra import advice
-from nanny_ops.cli.operator import NOUNS
+from nanny_ops.cli.operator.main import NOUNS
 
 pytestmark = pytest.mark.process
 #: Hides what is not installed with an extra, and imports what the program's script does.
@@ -27,7 +27,7 @@ from nanny_ops.cli import launch
 #: Calls the help of each noun in a process of its own, forked after the imports that nearly all of them share.
 EACH_NOUN = """
 import contextlib, io, json, os
-import nanny_ops.cli.operator, nanny_ops.client
+import nanny_ops.cli.operator.main, nanny_ops.client
 for noun in sys.argv[1:]:
     if os.fork() == 0:
         sys.argv[1:] = [noun, "--help"]

@@ -13,10 +13,11 @@ from typer.testing import CliRunner, Result
 
 from nanny_ops.agent.app import Dependencies, make_client
 from nanny_ops.agent.settings import load
-from nanny_ops.cli import login, trusted_ca
+from nanny_ops.cli.operator.accounts import login
+from nanny_ops.cli.operator.support import trusted_ca
 from nanny_ops.client import Client
 from nanny_ops.client.connection_error import explained
-from nanny_ops.control.services import certificate
+from nanny_ops.control.admin import certificate
 from nanny_ops.errors import NannyError, SettingsError, Unreachable
 from tests.fakes.machine_client import FakeMachineClient
 

@@ -5,7 +5,7 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.cli import playbook
+from nanny_ops.cli.operator.playbooks import playbook
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 

@@ -5,7 +5,7 @@ import json
 import httpx
 
 from nanny_ops.client import Client
-from tests.unit.cli.test_snapshot import ORDER, ROW
+from tests.unit.cli.operator.fleet.test_snapshot import ORDER, ROW
 
 
 def test_rows_and_orders_are_read() -> None:

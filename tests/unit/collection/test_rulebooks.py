@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from nanny_ops.control.services.change import KINDS
+from nanny_ops.control.events.fleet_events import KINDS
 from tests.house.tree import ROOT
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"

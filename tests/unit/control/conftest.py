@@ -9,9 +9,13 @@ import pytest
 from sqlalchemy import create_engine, text
 
 from nanny_ops.control import legacy
-from nanny_ops.control.store.database import Database, sqlite_url
+from nanny_ops.control.db.database import Database, sqlite_url
+from tests.unit.control.app_fixtures import fleet, order_command
+from tests.unit.control.console_fixtures import console, plain_log
 from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, create
 from tests.unit.control.sqlite_store import FILE, NOW, migrate, with_store
+
+__all__ = ["console", "fleet", "order_command", "plain_log"]
 
 
 @pytest.fixture(scope="session", autouse=True)

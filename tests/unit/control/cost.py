@@ -6,7 +6,7 @@ from typing import Any
 
 from sqlalchemy import event
 
-from nanny_ops.control.store.database import Database, Tx
+from nanny_ops.control.db.database import Database, Tx
 
 #: SQLite counts in groups of this many steps; to read one row and compare it takes about ten.
 GROUP = 10

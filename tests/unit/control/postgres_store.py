@@ -3,7 +3,7 @@
 import psycopg
 from sqlalchemy import event
 
-from nanny_ops.control.store.database import Database
+from nanny_ops.control.db.database import Database
 from tests.unit.control.postgres_connections import APPLICATION, Connections
 
 NAME, TEMPLATE = "store", "migrated"

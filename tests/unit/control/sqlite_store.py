@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-from nanny_ops.control.store import schema
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store.database import Database, sqlite_url
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.protocol.clock import micros
 
 #: The instant at which these tests begin.

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
+from nanny_ops.control.accounts.store import team_store as teams
 from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.scripts.store import script_store as scripts
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import script as scripts
-from nanny_ops.control.store import team as teams
 from nanny_ops.patch_scripts.distribution import SERVED
 
 

@@ -8,15 +8,17 @@ from prometheus_client import generate_latest
 from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy, scheduler
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.agents import duplicate
+from nanny_ops.control.agents.store import agent_store as agents
 from nanny_ops.control.app import make_state, prepare
-from nanny_ops.control.services import duplicate, rollup, series, usage
-from nanny_ops.control.services import operation as operations
+from nanny_ops.control.fleet import rollup, series, usage
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import usage_store
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.store import breaker_store as breaker
+from nanny_ops.control.orders.store import order_store as store
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import breaker, proxmox
-from nanny_ops.control.store import operation as store
-from nanny_ops.control.store import team as teams
-from nanny_ops.control.store import usage as usage_store
 from nanny_ops.protocol.clock import micros, now
 from tests.unit.control.sqlite_store import with_store
 

@@ -7,12 +7,15 @@ from typing import Any, Literal
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.store import assistant_store as store
 from nanny_ops.control.assistant.target_filter import Arguments, Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first, minute
-from nanny_ops.control.services import change, rollout_view, schedule_view, window
-from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store import task as tasks
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.fleet.store import task_store as tasks
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, OPEN

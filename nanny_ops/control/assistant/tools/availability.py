@@ -19,7 +19,7 @@ from nanny_ops.control.assistant.tool import (
     percent,
     tally,
 )
-from nanny_ops.control.store.proxmox import Cluster
+from nanny_ops.control.fleet.store.proxmox_store import Cluster
 from nanny_ops.protocol.assistant import ToolResult
 
 HA_ERROR_STATES = frozenset({"error", "fence", "recovery"})

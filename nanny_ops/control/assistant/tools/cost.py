@@ -9,6 +9,8 @@ from pydantic import Field
 from nanny_ops.control.assistant import trend
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target, missing
 from nanny_ops.control.assistant.price_list import HOURS_PER_MONTH, PriceList, disks_of, hourly_rate
+from nanny_ops.control.assistant.store import supply_store as store
+from nanny_ops.control.assistant.supply import parse_specifications
 from nanny_ops.control.assistant.target_filter import Amount, Arguments, Check, Days, Filter, Name
 from nanny_ops.control.assistant.tool import (
     CATALOG,
@@ -24,8 +26,6 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
-from nanny_ops.control.services.supply import parse_specifications
-from nanny_ops.control.store import supply as store
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 
 #: Margins on the 95th percentile of CPU and on the peak of memory, and the least saving that is worth a change.

@@ -7,12 +7,14 @@ from msgspec import convert
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.store import assistant_store as store
 from nanny_ops.control.assistant.target_filter import Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import transcripts as transcript
 from nanny_ops.control.llm.placeholder import mask_text
-from nanny_ops.control.services import investigation, order, transcript
-from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store.operation import Operation
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store.order_store import Operation
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest

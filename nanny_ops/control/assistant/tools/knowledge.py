@@ -9,8 +9,8 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.intent import is_filler, search
 from nanny_ops.control.assistant.target_filter import Arguments
 from nanny_ops.control.assistant.tool import Tool, insufficient, join_first
-from nanny_ops.control.services import corpus
-from nanny_ops.control.services.corpus_text import search_words, tokenize
+from nanny_ops.control.documents import corpus
+from nanny_ops.control.documents.corpus_text import search_words, tokenize
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.corpus import Hit
 

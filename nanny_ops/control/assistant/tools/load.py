@@ -25,9 +25,9 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
-from nanny_ops.control.services import history
-from nanny_ops.control.services.rollup import SLOT
-from nanny_ops.control.services.usage_summary import DaySummary, percentile
+from nanny_ops.control.fleet import history
+from nanny_ops.control.fleet.rollup import SLOT
+from nanny_ops.control.fleet.usage_summary import DaySummary, percentile
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros, parse_stamp

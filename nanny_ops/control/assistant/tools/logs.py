@@ -11,8 +11,8 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Arguments, Name
 from nanny_ops.control.assistant.tool import Computation, Tool, count, insufficient
 from nanny_ops.control.llm.placeholder import mask_text
-from nanny_ops.control.services import output
-from nanny_ops.control.store.output import Outputs
+from nanny_ops.control.orders import output
+from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.package_list import plain
 

@@ -6,10 +6,10 @@ from typing import Any
 
 from pydantic import Field
 
+from nanny_ops.control.agents.agent_service import health, is_silent
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Amount, Check, Filter
 from nanny_ops.control.assistant.tool import NODES, Tool, Verdict, count, extend, join_first, minute, refs, tally
-from nanny_ops.control.services.agent import health, is_silent
 from nanny_ops.protocol.assistant import ToolResult
 
 #: Percent of an SSD's life below which it is reported, and seconds by which a clock may be off.

@@ -19,8 +19,13 @@ from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
 from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
-from nanny_ops.control.services import patch_batch, preview, rollout, rollout_plan, schedule, window
-from nanny_ops.control.store.rollout import Progress
+from nanny_ops.control.patching import batches as patch_batch
+from nanny_ops.control.patching import preview
+from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts.store.rollout_store import Progress
+from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult

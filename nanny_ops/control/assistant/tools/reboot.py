@@ -3,7 +3,7 @@
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.control.assistant.tool import GUESTS, Tool, listed, refs
-from nanny_ops.control.services import order
+from nanny_ops.control.orders import order_service as order
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.reboot import RebootRequest

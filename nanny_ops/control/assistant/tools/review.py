@@ -5,7 +5,9 @@ from typing import Any, get_type_hints
 
 from pydantic import Field
 
+from nanny_ops.control.agents.store import duplicate_store as duplicate
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
+from nanny_ops.control.assistant.store import assistant_store as store
 from nanny_ops.control.assistant.target_filter import Days, Filter, Names
 from nanny_ops.control.assistant.tool import (
     GUESTS,
@@ -20,10 +22,9 @@ from nanny_ops.control.assistant.tool import (
     refs,
 )
 from nanny_ops.control.assistant.tools import activity, availability, backups, capacity, inventory, nodes, updates
-from nanny_ops.control.services import rollout_view
-from nanny_ops.control.services.rollup import DAY
-from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store import duplicate, maintenance
+from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.maintenance import store as maintenance
+from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 from nanny_ops.protocol.clock import micros

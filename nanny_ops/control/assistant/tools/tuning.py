@@ -6,12 +6,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
+from nanny_ops.control.assistant.store import assistant_store as store
 from nanny_ops.control.assistant.target_filter import Arguments, Days, Filter
 from nanny_ops.control.assistant.tool import NODES, Tool, count, insufficient, minute, percent
-from nanny_ops.control.services import investigation, llm_cache, transcript
-from nanny_ops.control.services.rollup import DAY
-from nanny_ops.control.services.usage_summary import percentile
-from nanny_ops.control.store import assistant as store
+from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.fleet.usage_summary import percentile
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.llm import cache as llm_cache
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import TOOL_RESULT

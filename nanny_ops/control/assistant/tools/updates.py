@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
+from nanny_ops.control.assistant.store import assistant_store as store
 from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
 from nanny_ops.control.assistant.tool import (
     UPKEEP,
@@ -23,12 +24,11 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
-from nanny_ops.control.services import end_of_life as support
-from nanny_ops.control.services import hold
-from nanny_ops.control.services.package import describe_reason
-from nanny_ops.control.store import assistant as store
-from nanny_ops.control.store import package_exception
-from nanny_ops.control.store.package_exception import TaggedGuest
+from nanny_ops.control.fleet import end_of_life as support
+from nanny_ops.control.patching import hold
+from nanny_ops.control.patching.package import describe_reason
+from nanny_ops.control.patching.store import hold_store as package_exception
+from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_order import Hold

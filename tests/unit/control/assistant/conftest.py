@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store.database import Database, sqlite_url
 from tests.unit.control.assistant.site import Site
 from tests.unit.control.conftest import NOW
 

@@ -8,20 +8,24 @@ from typing import Any
 import msgspec
 from sqlalchemy import update
 
-from nanny_ops.control.assistant import registry, supervisor
+from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts.principal import HostAgent, Person
+from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.assistant import registry, supervisor, supply
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.run_state import Context, Memory, RunState
-from nanny_ops.control.services import inventory, script, series, supply, usage_summary
-from nanny_ops.control.services import user as people
-from nanny_ops.control.services.principal import HostAgent, Person
-from nanny_ops.control.services.rollup import DAY, SLOTS
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables.proxmox import guests, nodes, storages
+from nanny_ops.control.fleet import inventory, series, usage_summary
+from nanny_ops.control.fleet.rollup import DAY, SLOTS
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.patching.store import package_store as package
+from nanny_ops.control.scripts import scripts as script
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.store import agent as agents
-from nanny_ops.control.store import operation as orders
-from nanny_ops.control.store import package, proxmox, upkeep, usage
-from nanny_ops.control.store.database import Database, Tx
-from nanny_ops.control.store.proxmox_tables import guests, nodes, storages
-from nanny_ops.control.store.team import DEFAULT as TEAM
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import ANNOUNCED

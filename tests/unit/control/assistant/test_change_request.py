@@ -7,13 +7,13 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from typer.main import get_command
 
-from nanny_ops.cli.operator import app
+from nanny_ops.cli.operator.main import app
 from nanny_ops.control.assistant import grammar, intent, triage
 from nanny_ops.control.assistant.call_arguments import MUTATING_TOOLS
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import RunState
-from nanny_ops.control.services import window
-from nanny_ops.control.store.proxmox_tables import guests
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.protocol.assistant import ToolCall
 from nanny_ops.protocol.window import WindowRequest
 from tests.house.tree import ROOT

@@ -1,5 +1,5 @@
 from nanny_ops.control.assistant.fleet_view import GIB
-from nanny_ops.control.store.proxmox_tables import guests
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import Site
 

@@ -1,4 +1,5 @@
-from nanny_ops.control.services import schedule, window
+from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest

@@ -4,9 +4,10 @@ from dataclasses import replace
 from typing import Any
 
 from nanny_ops.control.assistant.generation import perform
-from nanny_ops.control.services import generation, job
-from nanny_ops.control.store import operation
-from nanny_ops.control.store.generation import relative_path
+from nanny_ops.control.documents import generation
+from nanny_ops.control.documents.store.generation_store import relative_path
+from nanny_ops.control.orders import jobs as job
+from nanny_ops.control.orders.store import order_store as operation
 from nanny_ops.protocol.generation import ContentParameters, ContentRequest
 from tests.unit.control.assistant.site import TEAM, Site
 

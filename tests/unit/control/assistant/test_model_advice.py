@@ -3,10 +3,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from nanny_ops.control.investigations.store import tokens_since
+from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.openai import OpenAiProvider
-from nanny_ops.control.services.llm_cache import ModelCache
-from nanny_ops.control.store.investigation import tokens_since
 from tests.fakes.model import ModelServer, serve_model
 from tests.unit.control.assistant.site import Site
 

@@ -3,7 +3,7 @@
 import pytest
 
 from nanny_ops.control.assistant.reference import resolve
-from nanny_ops.control.services import reference
+from nanny_ops.control.documents import reference
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.reference import ReferenceRequest
 from tests.unit.control.assistant.site import Site

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.legacy.event import greeting, is_older_agent, may_repeat, rename_fields, to_event
 from nanny_ops.control.legacy.order import read_packages
-from nanny_ops.control.services.principal import HostAgent, Person
 
 ASKED = {
     "id": "inv-1",

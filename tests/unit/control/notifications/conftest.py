@@ -7,15 +7,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.notifications import outbox, target
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.notifications import outbox, store, target
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.control.services import change
-from nanny_ops.control.store import notification as store
-from nanny_ops.control.store.database import Database
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.notification import NotificationRequest
 from tests.fakes.receiver import Hook, serve_hook
-from tests.unit.control.services.test_corpus import ADMIN, TEAM
+from tests.unit.control.documents.test_corpus import ADMIN, TEAM
 
 
 @dataclass

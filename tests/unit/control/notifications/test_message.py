@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
+from nanny_ops.control.db.database import Database
 from nanny_ops.control.notifications import message
-from nanny_ops.control.store.database import Database
 from nanny_ops.protocol.notification import Notification
+from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.notifications.conftest import Site
-from tests.unit.control.services.maintenance_site import Nodes
-from tests.unit.control.services.schedule_site import DAY, ScheduledFleet, night
-from tests.unit.control.services.test_offline_schedule_and_offline_order import issue
+from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
+from tests.unit.control.schedules.test_offline_schedule import issue
 from tests.unit.control.sqlite_store import NOW
 
 __all__ = ["night"]

@@ -2,9 +2,9 @@
 
 import asyncio
 
-from nanny_ops.control.bus import Bus
-from nanny_ops.control.notifier import Notifier
-from nanny_ops.control.store.database import Database
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.notifications.notifier import Notifier
 from tests.unit.control.notifications.conftest import Site
 
 

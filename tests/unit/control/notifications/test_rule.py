@@ -2,9 +2,9 @@
 
 import pytest
 
+from nanny_ops.control.accounts.store import team_store as team
+from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.notifications import rule
-from nanny_ops.control.services.change import KINDS
-from nanny_ops.control.store import team
 from tests.unit.control.notifications.conftest import Site
 
 OUTCOMES = ["ok", "unhealthy", "cancelled", "timed_out", "nothing_to_do", "ok"]

@@ -1,8 +1,7 @@
 """Changes of targets, and their secrets."""
 
-from nanny_ops.control.notifications import target
+from nanny_ops.control.notifications import store, target
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.control.store import notification as store
 from nanny_ops.protocol.notification import NotificationChange
 from tests.unit.control.notifications.conftest import ADMIN, Site
 

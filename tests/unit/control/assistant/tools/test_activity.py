@@ -1,6 +1,6 @@
 from datetime import timedelta
 
-from nanny_ops.control.services import change
+from nanny_ops.control.events import fleet_events as change
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import TEAM, Site
 

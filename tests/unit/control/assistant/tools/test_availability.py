@@ -1,6 +1,6 @@
 from datetime import timedelta
 
-from nanny_ops.control.store.proxmox_tables import nodes
+from nanny_ops.control.db.tables.proxmox import nodes
 from tests.unit.control.assistant.site import Site
 
 

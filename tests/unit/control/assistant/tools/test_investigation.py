@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from nanny_ops.control.assistant import tool_calls
-from nanny_ops.control.services import transcript
+from nanny_ops.control.investigations import transcripts as transcript
 from nanny_ops.protocol.assistant import ToolCall
 from tests.unit.control.assistant.site import TEAM, Site
 

@@ -6,8 +6,8 @@ import pytest
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.tools import logs
-from nanny_ops.control.store.database import READERS, ping
-from nanny_ops.control.store.output import Outputs
+from nanny_ops.control.db.database import READERS, ping
+from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import ValidationFailed
 from tests.unit.control.assistant.site import Site
 

@@ -4,8 +4,10 @@ from datetime import timedelta
 import pytest
 from sqlalchemy import event
 
-from nanny_ops.control.services import rollout_view, schedule_view, window
-from nanny_ops.control.store.tables import packages
+from nanny_ops.control.db.tables.core import packages
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.windows import window_service as window
 from nanny_ops.errors import Conflict, Forbidden
 from nanny_ops.protocol.window import WindowRequest
 from tests.unit.control.assistant.site import TEAM, Site

@@ -1,6 +1,6 @@
 import pytest
 
-from nanny_ops.control.store.proxmox_tables import guests
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.errors import Conflict
 from tests.unit.control.assistant.site import Site
 

@@ -1,10 +1,10 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from nanny_ops.control.services import duplicate
-from nanny_ops.control.store import operation
-from nanny_ops.control.store.operation import NEVER, Operation
-from nanny_ops.control.store.team import DEFAULT as TEAM
+from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
+from nanny_ops.control.agents import duplicate
+from nanny_ops.control.orders.store import order_store as operation
+from nanny_ops.control.orders.store.order_store import NEVER, Operation
 from tests.unit.control.assistant.site import Site
 
 

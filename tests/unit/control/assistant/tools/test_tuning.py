@@ -1,5 +1,5 @@
-from nanny_ops.control.store import event as events
-from nanny_ops.control.store.database import Tx
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store as events
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.run import TOOL_RESULT
 from tests.unit.control.assistant.site import Site

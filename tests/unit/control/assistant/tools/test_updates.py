@@ -1,7 +1,7 @@
 from datetime import timedelta
 
-from nanny_ops.control.store import package_exception
-from nanny_ops.control.store.tables import packages
+from nanny_ops.control.db.tables.core import packages
+from nanny_ops.control.patching.store import hold_store as package_exception
 from tests.unit.control.assistant.site import TEAM, Site
 
 

@@ -1,0 +1,1 @@
+"""``nanny-agent``, which runs on the managed machine."""

@@ -1,0 +1,1 @@
+"""``nanny-ops``, the command line of operators. A feature is a folder."""

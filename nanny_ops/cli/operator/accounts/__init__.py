@@ -1,0 +1,1 @@
+"""Commands for signing in, users, teams, tokens and the audit log."""

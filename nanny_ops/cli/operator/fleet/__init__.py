@@ -1,0 +1,1 @@
+"""Commands for clusters, nodes, guests and their pending updates."""

@@ -1,0 +1,65 @@
+"""``nanny-ops pending``: updates and restarts that hosts and guests need; the API calls it upkeep."""
+
+from collections.abc import Mapping
+from typing import Annotated, Any, get_args
+
+import typer
+
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show
+from nanny_ops.protocol.upkeep import Support, UpkeepState
+
+app = Noun("Pending updates and restarts.")
+COLUMNS: dict[str, Column] = {
+    "target": "who",
+    "node": Extra("node"),
+    "state": "state",
+    "pending": "pending",
+    "security": "security",
+    "skipped": Extra("left"),
+    "restart": ("restart_required", flag),
+    "system": Extra("system"),
+    "fixes until": Extra("until"),
+    "checked": ("looked_at", age),
+    "why": "why",
+}
+
+
+@app.callback()
+def upkeep() -> None:
+    """Keep the noun's only verb a subcommand; Typer would omit it otherwise."""
+
+
+@app.command("list")
+def list_upkeep(
+    state: Annotated[str, choice(get_args(UpkeepState), "Only in this state")] = "",
+    support: Annotated[str, choice(get_args(Support), "Only with this support status")] = "",
+    security: Annotated[bool, typer.Option("--security", help="Only with pending security updates.")] = False,
+    restart: Annotated[bool, typer.Option("--restart", help="Only those that need a restart.")] = False,
+    as_json: AsJson = False,
+    limit: Limit = 1000,
+) -> None:
+    """List pending updates of hosts and guests, most first; what was never checked is unknown."""
+    filters = {"state": state, "support": support}
+    filters |= {name: "true" for name, wanted in (("security", security), ("restart", restart)) if wanted}
+    with connect() as client:
+        found = client.upkeep(limit, **filters)
+    show(found if as_json else [_row(row) for row in found], COLUMNS, as_json=as_json)
+
+
+def waiting(kept: Mapping[str, Any] | None) -> str:
+    """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
+    if not kept or kept["state"] == "unknown":
+        return "?"
+    security = f" ({kept['security']} security)" if kept["security"] else ""
+    return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"
+
+
+def _row(record: dict[str, Any]) -> dict[str, Any]:
+    label = record["name"] if record["vmid"] is None else f"{record['vmid']} {record['name']}"
+    until = record["supported_until"]
+    unknown = {name: "?" for name in ("pending", "security") if record[name] is None}
+    text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
+    return {**record, "who": label, "until": text, **unknown}

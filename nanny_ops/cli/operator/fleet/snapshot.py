@@ -1,0 +1,168 @@
+"""``nanny-ops snapshot``: snapshots and backups that orders made, and the removal of old ones."""
+
+from dataclasses import asdict, replace
+from typing import Annotated, Any, get_args
+
+import typer
+
+from nanny_ops.cli.operator.fleet import proxmox
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.name_lookup import find_agent
+from nanny_ops.cli.operator.support.short_id import UUID
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.prune import Prune, Pruning
+from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
+
+app = Noun("Snapshots and backups made by orders.")
+COLUMNS: dict[str, Column] = {
+    "name": "name",
+    "guest": "who",
+    "node": Extra("node"),
+    "state": "state",
+    "there": ("there", lambda value: flag(value) or "?"),
+    "looked": Extra(("checked_at", age)),
+    "made": ("made_at", age),
+    "goes": Extra(("expires_at", age)),
+    "order": Extra("operation_id"),
+    "why": "why",
+}
+REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
+KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
+#: Reasons for which a snapshot stays although it should go.
+OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown"})
+Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only for this guest: number, name or id.")]
+InAgent = Annotated[str, typer.Option("--agent", "--host", help="Only for this agent: id or host name.")]
+InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
+Older = Annotated[int | None, duration("Only older than this.", "--older-than", unit="h")]
+
+
+@app.command("list")
+def list_snapshots(
+    guest: Guest = "",
+    agent: InAgent = "",
+    cluster: InCluster = "",
+    state: Annotated[str, choice(get_args(SnapshotState), "Only in this state")] = "",
+    kind: Annotated[str, choice(get_args(SnapshotKind), "Only this kind")] = "",
+    older_than: Older = None,
+    past: Annotated[bool, typer.Option("--all", help="Include removed ones.")] = False,
+    as_json: AsJson = False,
+    limit: Limit = 500,
+) -> None:
+    """List snapshots and backups of nanny-ops, newest first; ? means that its existence is unknown."""
+    with connect() as client:
+        filters = {**_where(client, guest, agent, cluster), "state": state, "kind": kind}
+        filters |= {"older_than_hours": "" if older_than is None else str(older_than), "past": "true" if past else ""}
+        found = client.snapshots(limit, **filters)
+    show([asdict(snapshot) if as_json else _row(snapshot) for snapshot in found], COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_snapshot(
+    snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Id or name.")], as_json: AsJson = False
+) -> None:
+    """Show a snapshot: its order, whether it exists, and when that was last checked."""
+    with connect() as client:
+        found = client.snapshot(snapshot if UUID.fullmatch(snapshot.lower()) else _named(client, snapshot))
+    show_one(asdict(found) if as_json else summary(found), as_json=as_json)
+
+
+@app.command("prune")
+def prune(
+    guest: Guest = "",
+    agent: InAgent = "",
+    cluster: InCluster = "",
+    older_than: Older = None,
+    keep: Annotated[int | None, typer.Option(min=0, help="Newest snapshots to keep per guest.")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list what would be removed.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless all are removed.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Remove snapshots of nanny-ops by age or count; by default as configured."""
+    if dry_run and watch:
+        raise SettingsError("With --dry-run nothing is ordered that could be watched.")
+    with connect() as client:
+        body: dict[str, Any] = {"older_than_hours": older_than, "keep": keep, "dry": dry_run}
+        where = _where(client, guest, agent, cluster)
+        response = client.prune({**{name: value for name, value in where.items() if value}, **body})
+        if watch:
+            for order in response.orders:
+                client.wait(order.id)
+            response = replace(response, orders=[client.prune_order(order.id) for order in response.orders])
+    if as_json:
+        show_one(asdict(response), as_json=True)
+    else:
+        _print_pruning(response)
+    refused = any(snapshot.why in OBSTACLES for snapshot in response.spared)
+    if watch and (refused or any(order.outcome not in GOOD for order in response.orders)):
+        raise typer.Exit(1)
+
+
+def summary(row: SnapshotRow) -> dict[str, Any]:
+    """Return the main fields of a snapshot; --json has the rest."""
+    as_of = f", as of {age(row.checked_at)}" if row.checked_at else ""
+    return {
+        row.kind: row.name,
+        "id": row.id,
+        "of": f"{row.vmid} {row.guest}".strip(),
+        "node": row.node,
+        "storage": row.storage,
+        "state": row.state,
+        "is there": (flag(row.there) or "nobody knows") + as_of,
+        "why": row.why,
+        "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
+        "before": row.operation_id,
+        "rollback possible": "yes, its order has not ended" if row.in_use else None,
+        "task": row.upid,
+        "expires": f"{moment(row.expires_at)} UTC" if row.expires_at else None,
+        "removed by": row.removed_by,
+    }
+
+
+def _row(row: SnapshotRow) -> dict[str, Any]:
+    return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip()}
+
+
+def _print_pruning(response: Pruning) -> None:
+    rows = [row for order in response.orders for row in _removals(order, dry=response.dry)]
+    if rows:
+        show(rows, REMOVALS, as_json=False, title="Would go" if response.dry else "Snapshots")
+    elif response.spared:
+        typer.echo(f"Nothing {'would be' if response.dry else 'is'} removed: the snapshots that are due have to stay.")
+    else:
+        typer.echo("There is nothing to remove.")
+    if response.spared:
+        print()
+        show([asdict(snapshot) for snapshot in response.spared], KEPT_COLUMNS, as_json=False, title="Not removed")
+
+
+def _removals(order: Prune, *, dry: bool) -> list[dict[str, Any]]:
+    removals = {removal.name: removal for removal in order.removals}
+    found = []
+    for name in order.snapshots:
+        removal = removals.get(name)
+        state = "" if dry else removal.outcome if removal else order.outcome or order.status
+        row = {"name": name, "who": f"{order.vmid} {order.guest}".strip(), "state": state, "order": order.id}
+        found.append({**row, "why": removal.reason if removal else order.reason})
+    return found
+
+
+def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, str]:
+    found = {"cluster": cluster}
+    if agent:
+        found["agent_id"] = find_agent(client, agent)["agent_id"]
+    if guest:
+        known = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
+        found["guest_id"] = known["id"]
+    return found
+
+
+def _named(client: Client, name: str) -> str:
+    """Return the id of the snapshot with this name. Raises NotFound, or Conflict if there are several."""
+    rows = [asdict(snapshot) for snapshot in client.snapshots(100_000, past="true")]
+    return str(proxmox.pick(rows, name, ("name",), "snapshot")["id"])

@@ -1,0 +1,173 @@
+"""``nanny-ops investigate`` and ``nanny-ops investigation``: find the cause of a problem, and act on it."""
+
+import json
+import uuid
+from dataclasses import asdict
+from typing import Annotated, get_args
+
+import typer
+
+from nanny_ops.cli.operator.fleet.proxmox import GUEST_NAMES, pick
+from nanny_ops.cli.operator.investigations import investigation_view as view
+from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status, watch_order
+from nanny_ops.cli.operator.support import name_lookup
+from nanny_ops.cli.operator.support.choice import OrderOutcome, choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.name_lookup import ALL, Places
+from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.terminal.prompt import confirm
+from nanny_ops.cli.terminal.table import AsJson, Limit, printable, show_one
+from nanny_ops.client import Client
+from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.protocol.investigation import (
+    IN_PROGRESS,
+    MAX_ISSUE,
+    MAX_TIMEOUT,
+    MIN_ISSUE,
+    Investigation,
+    Priority,
+    effect,
+)
+from nanny_ops.protocol.operation import GOOD, Status
+from nanny_ops.protocol.watch import END
+
+start = Noun()
+app = Noun("Read investigations, and approve their actions.")
+InvestigationId = Annotated[str, id_argument("INVESTIGATION", "investigations")]
+STATUSES = [IN_PROGRESS if status is Status.RUNNING else status for status in Status]
+
+
+@start.command()
+def investigate(
+    target: Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")],
+    question: Annotated[str, typer.Argument(metavar="QUESTION", help="The problem, such as 'PostgreSQL is slow'.")],
+    host: Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")] = False,
+    priority: Annotated[
+        str, choice(get_args(Priority), "Priority, shown with the investigation", "--priority")
+    ] = "medium",
+    timeout: Annotated[int, duration("Time until a partial result; 0 for the server's default.", high=MAX_TIMEOUT)] = 0,
+    watch: Annotated[bool, typer.Option("--watch", help="Wait for the diagnosis; exit code 1 if incomplete.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Find the cause of a problem of a guest or host."""
+    question = question.strip()
+    if not 0 < len(question) <= MAX_ISSUE:
+        raise SettingsError(f"Describe the problem in 1 to {MAX_ISSUE} characters, such as 'PostgreSQL is slow'.")
+    issue = question if len(question) >= MIN_ISSUE else f"Problem: {question}"
+    with connect() as client:
+        address = _find_target(client, target, host=host)
+        request = {**address, "issue": issue, "priority": priority, "timeout_seconds": timeout}
+        started = client.investigate(request, key=str(uuid.uuid4()))
+        if watch:
+            _watch(client, started, as_json=as_json)
+        elif as_json:
+            show_one(asdict(started), as_json=True)
+        else:
+            typer.echo(started.id)
+
+
+@app.command("list")
+def list_investigations(
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
+    status: Annotated[str, choice(STATUSES, "Only with this status", "--status")] = "",
+    outcome: OrderOutcome = "",
+    as_json: AsJson = False,
+    limit: Limit = 50,
+) -> None:
+    """List investigations, newest first."""
+    with connect() as client:
+        agent_id = name_lookup.find_agent(client, agent)["agent_id"] if agent else ""
+        found = client.investigations(limit, agent_id=agent_id, status=status, outcome=outcome)
+        show_orders(client, found, as_json=as_json)
+
+
+@app.command("show")
+def show_investigation(investigation: InvestigationId, as_json: AsJson = False) -> None:
+    """Show the diagnosis and the proposed actions."""
+    with connect() as client:
+        found = client.investigation(investigation)
+        if as_json:
+            show_one(asdict(found), as_json=True)
+        else:
+            typer.echo(view.report(found, _where(client, found)))
+
+
+@app.command("log")
+def show_log(investigation: InvestigationId, as_json: AsJson = False) -> None:
+    """Show each command and trace with its output."""
+    with connect() as client:
+        steps = client.investigation_steps(investigation)
+    typer.echo(json.dumps([asdict(step) for step in steps]) if as_json else view.log(steps))
+
+
+@app.command("watch")
+def watch_investigation(investigation: InvestigationId, as_json: AsJson = False) -> None:
+    """Wait for the diagnosis; exit code 1 unless it is complete."""
+    with connect() as client:
+        _watch(client, client.investigation(investigation), as_json=as_json)
+
+
+@app.command("cancel")
+def cancel(investigation: InvestigationId, as_json: AsJson = False) -> None:
+    """Cancel an investigation."""
+    with connect() as client:
+        show_status(client.cancel_investigation(investigation), as_json=as_json)
+
+
+@app.command("approve")
+def approve(
+    investigation: InvestigationId,
+    number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    watch: Annotated[
+        bool, typer.Option("--watch", help="Follow the check and the order; exit code 1 if one fails.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Run a proposed action if a new check of the target confirms it."""
+    with connect() as client:
+        found = client.investigation(investigation)
+        if number > len(found.actions):
+            raise NotFound(f"There is no action {number}; this investigation proposes {len(found.actions) or 'none'}.")
+        if not (yes or confirm(printable(f"{_where(client, found)}: {effect(found.actions[number - 1])}?"))):
+            raise typer.Exit(1)
+        action = client.approve_action(found.id, number)
+        if watch:
+            follow_order(client, client.investigation(action.check_id), "investigation", "orders", as_json=as_json)
+            action = client.investigation(found.id).actions[number - 1]
+            if not action.order_id:
+                raise Conflict(action.reason)
+            watch_order(action.order_id, as_json)
+        elif as_json:
+            show_one(asdict(action), as_json=True)
+        else:
+            typer.echo(view.action_line(action))
+
+
+def _find_target(client: Client, name: str, *, host: bool) -> dict[str, str]:
+    """Return the fields of a request for the guest with this name or number, or else for the host."""
+    guests = [] if host else client.inventory("guests", ALL)
+    if any(str(guest.get(key)) == name for guest in guests for key in GUEST_NAMES):
+        guest = pick(guests, name, GUEST_NAMES, "guest")
+        return {"agent_id": guest["agent_id"], "vmid": f"{guest['kind']}-{guest['vmid']}"}
+    # Exact names only: the number of a guest that is gone may be the start of an agent's id.
+    if not any(name in {agent["agent_id"], agent["hostname"]} for agent in client.agents(ALL)):
+        raise NotFound(f"There is no guest or host '{name}'; see 'nanny-ops guest list' and 'nanny-ops agent list'.")
+    return {"agent_id": name_lookup.find_agent(client, name)["agent_id"]}
+
+
+def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:
+    follow_order(client, started, "investigation", "orders", as_json=as_json)
+    ended = client.investigation(started.id)
+    if as_json:
+        typer.echo(json.dumps({"event": END, "id": ended.id, "investigation": asdict(ended)}))
+    else:
+        typer.echo(view.report(ended, _where(client, ended)))
+    if ended.outcome not in GOOD:
+        raise typer.Exit(1)
+
+
+def _where(client: Client, investigation: Investigation) -> str:
+    return Places(client, [investigation.target]).with_host(investigation.agent_id, investigation.target)

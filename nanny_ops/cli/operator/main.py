@@ -1,0 +1,224 @@
+"""``nanny-ops``: the operators' command line. One sub-command per noun, loaded when it is called."""
+
+import difflib
+import importlib
+import os
+import sys
+from typing import Any
+
+import typer
+
+from nanny_ops import __version__
+from nanny_ops.cli import missing_extra
+from nanny_ops.cli.operator.support import completion, shell
+from nanny_ops.cli.operator.support.command_group import NounGroup
+from nanny_ops.cli.operator.support.option_name import with_option_names
+from nanny_ops.cli.terminal.exit_code import OPERATOR, exit_code
+from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorized, Unreachable
+
+#: Commands by group, common ones first: the module, the attribute to use if it is not ``app``, and the help. Loading
+#: all of them costs over a second, and the control plane is not installed on clients.
+GROUPS: dict[str, dict[str, tuple[str, str]]] = {
+    "Fleet": {
+        "guest": ("nanny_ops.cli.operator.fleet.proxmox:guest", "Containers and virtual machines."),
+        "node": ("nanny_ops.cli.operator.fleet.proxmox:node", "Proxmox VE nodes."),
+        "cluster": ("nanny_ops.cli.operator.fleet.proxmox:cluster", "Proxmox VE clusters."),
+        "storage": ("nanny_ops.cli.operator.fleet.proxmox:storage", "Storages of each node."),
+        "task": ("nanny_ops.cli.operator.fleet.proxmox:task", "Failed tasks of Proxmox VE."),
+        "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),
+        "notification": (
+            "nanny_ops.cli.operator.notifications.notification",
+            "Send failures and digests by mail, chat or webhook.",
+        ),
+    },
+    "Patching": {
+        "pending": ("nanny_ops.cli.operator.fleet.pending", "Pending updates and restarts."),
+        "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
+        "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
+        "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
+        "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Patch many targets ring by ring."),
+        "order": ("nanny_ops.cli.operator.patching.order", "Orders of every kind: patches, reboots and others."),
+        "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages back."),
+        "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot hosts and guests."),
+        "snapshot": ("nanny_ops.cli.operator.fleet.snapshot", "Snapshots and backups made by orders."),
+        "script": ("nanny_ops.cli.operator.scripts.script", "Patch scripts."),
+        "signing-key": ("nanny_ops.cli.operator.scripts.signing_key", "Keys that sign scripts."),
+    },
+    "Diagnose": {
+        "ask": ("nanny_ops.cli.operator.assistant.chat:single", "Ask a question about the fleet."),
+        "chat": ("nanny_ops.cli.operator.assistant.chat", "Talk to the assistant, and approve its plans."),
+        "mcp": ("nanny_ops.cli.operator.assistant.mcp", "Offer the assistant's tools to an MCP client."),
+        "supply": ("nanny_ops.cli.operator.assistant.supply", "Prices and shapes for cost estimates."),
+        "investigate": (
+            "nanny_ops.cli.operator.investigations.investigation:start",
+            "Find the cause of a problem of a guest or host.",
+        ),
+        "investigation": (
+            "nanny_ops.cli.operator.investigations.investigation",
+            "Read investigations, and approve their actions.",
+        ),
+    },
+    "Ansible": {
+        "playbook": ("nanny_ops.cli.operator.playbooks.playbook", "Run playbooks on the control plane."),
+        "play": ("nanny_ops.cli.operator.playbooks.play_report", "Reports of plays that ran elsewhere."),
+    },
+    "Agents": {
+        "agent": ("nanny_ops.cli.operator.agents.agent", "Approve, list, update and revoke agents."),
+        "update": ("nanny_ops.cli.operator.agents.update", "Updates of agents."),
+        "release": ("nanny_ops.cli.operator.agents.release", "Releases of the agent."),
+        "enrollment-token": ("nanny_ops.cli.operator.accounts.token:fleet", "Tokens that enrol machines."),
+    },
+    "Access": {
+        "login": ("nanny_ops.cli.operator.accounts.login", "Sign in to a control plane."),
+        "logout": ("nanny_ops.cli.operator.accounts.logout", "End the session."),
+        "whoami": ("nanny_ops.cli.operator.accounts.whoami", "Show the account and its roles."),
+        "user": ("nanny_ops.cli.operator.accounts.user", "Accounts."),
+        "team": ("nanny_ops.cli.operator.accounts.team", "Teams and their members."),
+        "token": ("nanny_ops.cli.operator.accounts.token:own", "Tokens for automation and single agents."),
+        "audit": ("nanny_ops.cli.operator.accounts.audit", "Who did what."),
+    },
+    "Server": {
+        "serve": ("nanny_ops.cli.operator.server.serve", "Run the control plane."),
+        "db": ("nanny_ops.cli.operator.server.db", "Upgrade, back up and restore its database."),
+        "certificate": ("nanny_ops.cli.operator.server.certificate", "Make and show its certificate."),
+        "lab": ("nanny_ops.cli.operator.server.lab", "A simulated cluster for tests."),
+    },
+}
+NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for name, held in group.items()}
+#: Groups of which the help lists only the names, so that it fits a screen.
+BRIEF = frozenset({"Access", "Server"})
+#: Command names of earlier releases.
+ALIASES = {"exception": "hold", "upkeep": "pending"}
+INSTALL, SHOW = "--install-completion", "--show-completion"
+#: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
+MAIN = {"--team": " NAME", "--ca-file": " FILE"}
+#: Advice for command-line users, which the errors themselves cannot give.
+NEXT: tuple[tuple[type[NannyError], str], ...] = (
+    (LoginFailed, ""),
+    (Unauthorized, " Sign in with 'nanny-ops login'; if NANNY_TOKEN is set, renew or unset it."),
+    (Unreachable, " Is it running, and is NANNY_URL right?"),
+)
+
+
+class Nouns(NounGroup):
+    """Finds a noun's commands in its module."""
+
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return all nouns, in the order of the table."""
+        del ctx
+        return list(NOUNS)
+
+    def get_command(self, ctx: Any, cmd_name: str) -> Any:
+        """Load a noun's module. Raises SettingsError where a needed library is not installed."""
+        cmd_name = ALIASES.get(cmd_name, cmd_name)
+        if cmd_name not in NOUNS and ctx.resilient_parsing:  # completion, which then offers nothing
+            raise SettingsError(f"No such command '{cmd_name}'.")
+        if cmd_name not in NOUNS:
+            near = difflib.get_close_matches(cmd_name, NOUNS, n=1)
+            ctx.fail(f"No such command '{cmd_name}'." + (f" Did you mean '{near[0]}'?" if near else ""))
+        name, _, attribute = NOUNS[cmd_name][0].partition(":")
+        try:
+            module = importlib.import_module(name)
+        except ModuleNotFoundError as error:
+            raise SettingsError(f"'{cmd_name}' {missing_extra.advice(error, 'control')}") from error
+        command: Any = typer.main.get_command(getattr(module, attribute or "app"))
+        command.name = cmd_name
+        for param in command.params:
+            param.hidden = (
+                param.hidden or INSTALL in param.opts or SHOW in param.opts
+            )  # of 'login'; the program has them
+        return command
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Write everything on one screen of 40 lines, without loading the commands."""
+        self.format_usage(ctx, formatter)
+        self.format_help_text(ctx, formatter)
+        for title, group in GROUPS.items():
+            if title in BRIEF:
+                formatter.write(f"{title + ':':<10}{', '.join(group)}\n")
+                continue
+            for heading, (name, (_, about)) in zip([f"{title}:", *[""] * len(group)], group.items(), strict=False):
+                formatter.write(f"{heading:<10}{name:<18}{about}\n")
+        formatter.write_paragraph()
+        shown = {name: option for option in self.get_params(ctx) for name in option.opts if name in MAIN}
+        formatter.write("".join(f"{name + MAIN[name]:<28}{option.help}\n" for name, option in shown.items()))
+        formatter.write(
+            " ".join(name for parameter in self.get_params(ctx) for name in parameter.opts if name not in MAIN) + "\n"
+        )
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        """Return the nouns with this prefix, without loading them, or the options."""
+        if incomplete.startswith("-"):
+            return super().shell_complete(ctx, incomplete)
+        return completion.items({name: about for name, (_, about) in NOUNS.items()}, incomplete)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Also accept the name of a shell after the completion options."""
+        if args[:1] in ([INSTALL], [SHOW]) and args[1:2] and args[1] in shell.SCRIPTS:
+            complete(args[0], args[1])
+        return super().parse_args(ctx, args)
+
+
+app = typer.Typer(
+    cls=Nouns, no_args_is_help=True, add_completion=False, pretty_exceptions_enable=False, rich_markup_mode=None
+)
+
+
+@app.callback(invoke_without_command=True)
+def version(
+    show: bool = typer.Option(False, "--version", help="Show the version and exit."),
+    team: str = typer.Option("", "--team", help="Only this team; by default NANNY_TEAM."),
+    ca_file: str = typer.Option("", "--ca-file", help="CA of the control plane, in PEM; or NANNY_CA_FILE."),
+    install: bool = typer.Option(False, INSTALL, help="Install completion for this shell: bash, zsh or fish."),
+    script: bool = typer.Option(False, SHOW, help="Print the completion script of this shell."),
+) -> None:
+    """Patch Proxmox VE clusters safely, and diagnose faults in guests."""
+    if team:
+        os.environ["NANNY_TEAM"] = team  # where every command reads it
+    if ca_file:
+        os.environ["NANNY_CA_FILE"] = ca_file
+    if show:
+        typer.echo(__version__)
+        raise typer.Exit
+    if install or script:
+        complete(INSTALL if install else SHOW)
+
+
+def complete(request: str, name: str = "") -> None:
+    """Install or print the completion of a shell, by default of the calling one, and exit."""
+    if request == SHOW:
+        typer.echo(shell.script(name), nl=False)
+    else:
+        typer.echo(f"Completion is installed in {shell.install(name, os.environ)}; new shells have it.")
+    raise typer.Exit
+
+
+def main() -> None:
+    """Run the command; a named error is one line on stderr, with its exit code."""
+    if completion.is_requested():
+        sys.stdout.write(completion.answer(typer.main.get_command(app), " ".join(sys.argv[1:])))
+        return
+    try:
+        app()
+    except ModuleNotFoundError as error:  # a library that only some calls of a command need
+        reported = missing_extra.advice(error, "control")
+        sys.stderr.write(f"nanny-ops: This {reported}; or sign in to a control plane: nanny-ops login\n")
+        sys.exit(2)
+    except NannyError as error:
+        message = with_option_names(error.message, error.details, sys.argv[1:], typer.main.get_command(app))
+        sys.stderr.write(f"nanny-ops: {message}{advice(error)}\n")
+        sys.exit(exit_code(error, OPERATOR))
+    except OSError as error:  # a folder that cannot be made, a disk that is full
+        sys.stderr.write(f"nanny-ops: {error.filename or 'system'}: {error.strerror or error}.\n")
+        sys.exit(1)
+
+
+def advice(error: NannyError) -> str:
+    """Return advice on what to do next; empty if the message includes it."""
+    if error.details.get("explained"):
+        return ""
+    return next((text for kind, text in NEXT if isinstance(error, kind)), "")
+
+
+if __name__ == "__main__":
+    main()

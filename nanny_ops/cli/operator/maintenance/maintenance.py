@@ -1,0 +1,178 @@
+"""``nanny-ops node patch``: drain, patch, reboot and refill nodes, one after the other."""
+
+import inspect
+import uuid
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, fields
+from typing import Annotated, Any, get_args, get_type_hints
+
+import typer
+
+from nanny_ops.cli.operator.maintenance import maintenance_option as option
+from nanny_ops.cli.operator.maintenance import maintenance_view as view
+from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
+from nanny_ops.cli.operator.patching import patch_choice, patch_run
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import parse_duration
+from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.terminal.table import AsJson, Limit, show, show_one
+from nanny_ops.protocol.maintenance import MaintenanceAction
+from nanny_ops.protocol.rollout import RebootRule
+
+Key = Annotated[str, id_argument("MAINTENANCE", "maintenances", text="A node's name, an id or a unique id prefix.")]
+Nodes = Annotated[list[str], typer.Argument(metavar="NODE", help="Names of the nodes.")]
+Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
+#: Options of ``patch run`` that apply to a node.
+PATCH_OPTIONS = (
+    "exclude", "only", "security_only", "dist_upgrade", "autoremove", "conffiles", "repair", "lock_timeout", "script",
+    "script_args", "timeout", "bake", "pre_hook", "post_hook", "probe", "as_json",
+)  # fmt: skip
+
+
+class RunByDefault(NounGroup):
+    """Treats ``node patch pve1`` as ``node patch run pve1``."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Insert the command where none is named."""
+        named = not args or args[0] in self.commands or args[0] in ctx.help_option_names
+        return super().parse_args(ctx, args if named else ["run", *args])
+
+
+app = Noun("Drain, patch and reboot nodes. 'node patch NODE...' is short for 'run'.", name="patch", cls=RunByDefault)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RawOptions(patch_run.RawOptions):
+    """The options, as typed."""
+
+    reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
+    restart_containers: option.RestartContainers = False
+    with_local_disks: option.WithLocalDisks = False
+    allow_downtime: option.AllowDowntime = False
+    allow_quorum_loss: option.AllowQuorumLoss = False
+    ignore_services: option.IgnoreServices = False
+    service_tag: Annotated[
+        patch_run.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
+    ] = None
+    parallel: option.Parallel = 2
+    migration_timeout: option.MigrationTimeout = "2h"
+    reboot_timeout: Annotated[
+        str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
+    max_wait: Annotated[
+        str, typer.Option(help="Time to wait for a gate.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
+    until: Annotated[str, typer.Option(help="Time by which it must end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
+
+
+def with_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options to a command, which gets them as ``**given``."""
+    hints, defaults = (
+        get_type_hints(RawOptions, include_extras=True),
+        {item.name: item.default for item in fields(RawOptions)},
+    )
+    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
+    added = [
+        inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=defaults[name], annotation=hints[name])
+        for name in (*inspect.get_annotations(RawOptions), *PATCH_OPTIONS)
+    ]
+    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
+    command.__annotations__ |= {item.name: item.annotation for item in added}
+    return command
+
+
+@app.command("run")
+@with_options
+def run(
+    nodes: Nodes,
+    apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Run it, or only show the plan.")] = False,
+    watch: Watch = False,
+    **given: Any,
+) -> None:
+    """Show the plan, or with --apply run it."""
+    typed = RawOptions(apply=apply, **given)
+    request = _request(nodes, typed)
+    with connect() as client:
+        started = client.start_maintenance(request, key=str(uuid.uuid4()))
+        if watch or not apply:
+            view.follow(client, started.id, as_json=typed.as_json, new=True)
+        elif typed.as_json:
+            show_one(asdict(started), as_json=True)
+        else:
+            typer.echo(started.id)
+
+
+@app.command("plan")
+@with_options
+def plan(nodes: Nodes, **given: Any) -> None:
+    """Show updates, gates and where each guest would go."""
+    run(nodes, **given)
+
+
+@app.command("list")
+def list_maintenances(as_json: AsJson = False, limit: Limit = 50) -> None:
+    """List maintenances and plans, newest first."""
+    with connect() as client:
+        found = client.maintenances(limit)
+    show([asdict(item) if as_json else view.summary(item) for item in found], view.COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_maintenance(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+    """Show the steps, gates and guests of a maintenance."""
+    with connect() as client:
+        if watch:
+            view.follow(client, maintenance, as_json=as_json)
+        else:
+            view.show_maintenance(client.maintenance(maintenance), as_json=as_json)
+
+
+@app.command("pause")
+def pause(maintenance: Key, as_json: AsJson = False) -> None:
+    """Start no further step; running steps finish."""
+    _act(maintenance, "pause", watch=False, as_json=as_json)
+
+
+@app.command("resume")
+def resume(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+    """Check the gates again and continue."""
+    _act(maintenance, "resume", watch=watch, as_json=as_json)
+
+
+@app.command("abort")
+def abort(
+    maintenance: Key,
+    force: Annotated[bool, typer.Option("--force", help="Undo nothing, for a node that does not come back.")] = False,
+    watch: Watch = False,
+    as_json: AsJson = False,
+) -> None:
+    """Migrate all guests back and end the maintenance."""
+    _act(maintenance, "abort", watch=watch, as_json=as_json, force=force)
+
+
+def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, force: bool = False) -> None:
+    with connect() as client:
+        found = client.act_on_maintenance(key, action, force=force)
+        if watch:
+            view.follow(client, key, as_json=as_json, wanted="aborted" if "abort" in found.state else "completed")
+        elif as_json:
+            show_one(asdict(found), as_json=True)
+        else:
+            show_one({"maintenance": found.id, "state": found.state, "reason": found.reason}, as_json=False)
+
+
+def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:
+    as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
+    return {
+        "nodes": patch_choice.split_values(nodes),
+        "policy": patch_run.parse(typed)[0],
+        "migration_timeout_seconds": parse_duration(typed.migration_timeout),
+        "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
+        "wait_seconds": parse_duration(typed.max_wait),
+        "until": typed.until,
+        **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),  # an older control plane refuses the field
+        **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
+        **{name: getattr(typed, name) for name in as_typed},
+    }

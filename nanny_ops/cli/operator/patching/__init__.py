@@ -1,0 +1,1 @@
+"""Commands for patches, holds, reboots and other orders."""

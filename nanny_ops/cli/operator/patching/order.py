@@ -1,0 +1,198 @@
+"""``nanny-ops order``: orders of every kind."""
+
+import json
+import uuid
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Annotated, Any, get_args
+
+import typer
+
+from nanny_ops.cli.operator.patching.patch_run import resolve_target
+from nanny_ops.cli.operator.support import repetition
+from nanny_ops.cli.operator.support.choice import OrderStatus, choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
+from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
+from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.client.watch import StreamNoun
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.clock import now, parse_stamp
+from nanny_ops.protocol.investigation import Investigation
+from nanny_ops.protocol.operation import GOOD, AnyKind, Kind
+from nanny_ops.protocol.order import Order
+from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
+from nanny_ops.protocol.progress import Meter
+from nanny_ops.protocol.reboot import Reboot
+from nanny_ops.protocol.update import Update
+from nanny_ops.protocol.watch import END
+
+app = Noun("Orders of every kind: patches, reboots and others.")
+COLUMNS: dict[str, Column] = {
+    "order": "id",
+    "target": "where",
+    "host": "host",
+    "state": "state",
+    "why": "reason",
+    "when": ("created_at", age),
+}
+#: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
+PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
+OrderId = Annotated[str, id_argument("ORDER", "orders")]
+
+
+@app.command("run")
+def run(
+    kind: Annotated[str, typer.Argument(metavar="KIND", help=f"One of {', '.join(PLACEABLE)}.")],
+    host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
+    guest: Annotated[
+        str, typer.Option(help="The guest's number or name; without HOST, its node's agent is used.")
+    ] = "",
+    fields: Annotated[
+        list[str], typer.Option("--set", metavar="FIELD=VALUE", help="A field of the request; repeatable.")
+    ] = [],  # noqa: B006
+    watch: Annotated[bool, typer.Option("--watch", help="Follow the order; exit code 1 unless it succeeds.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Place an order for one host or guest."""
+    given = repetition.to_fields("--set", map(read_field, fields))
+    for name, argument in {"kind": "KIND", "agent_id": "HOST", **({"vmid": "--guest"} if guest else {})}.items():
+        if name in given:
+            raise SettingsError(f"Give it as {argument}, not by '--set {name}'.")
+    if not (host or guest):
+        raise SettingsError("Name the HOST, or a guest with --guest.")
+    with connect() as client:
+        agent_id, vmid = resolve_target(client, host, guest)
+        request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}
+        placed = client.place_order(kind, request, key=str(uuid.uuid4()))
+        if watch:
+            _show_end(_follow(client, placed, as_json=as_json), as_json=as_json)
+        elif as_json:
+            show_one(asdict(placed), as_json=True)
+        else:
+            typer.echo(placed.id)
+
+
+@app.command("list")
+def list_orders(
+    kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
+    batch: Annotated[
+        str, typer.Option(help="Only those placed with this batch.", callback=prefix_callback("patch-batches"))
+    ] = "",
+    status: OrderStatus = "",
+    outcome: Annotated[str, choice(ALL_OUTCOMES, "Only with this outcome, as in docs/outcomes.md", "--outcome")] = "",
+    as_json: AsJson = False,
+    limit: Limit = 50,
+) -> None:
+    """List orders of every kind, newest first."""
+    with connect() as client:
+        filters = {"kind": kind, "parent_id": batch, "status": status, "outcome": outcome}
+        filters["agent_id"] = find_agent(client, agent)["agent_id"] if agent else ""
+        show_orders(client, client.orders(limit, **filters), as_json=as_json)
+
+
+@app.command("show")
+def show_order(order: OrderId, as_json: AsJson = False) -> None:
+    """Show one order of any kind."""
+    with connect() as client:
+        found = client.order(order)
+        row = asdict(found) if as_json else summary(found, Places(client, [found.target]))
+    show_one(row, as_json=as_json)
+
+
+@app.command("cancel")
+def cancel(order: OrderId, as_json: AsJson = False) -> None:
+    """Cancel an order of any kind."""
+    with connect() as client:
+        show_status(client.cancel_order(order), as_json=as_json)
+
+
+@app.command("watch")
+def watch_order(order: OrderId, as_json: AsJson = False) -> None:
+    """Follow an order of any kind to its end; exit code 1 unless it succeeds."""
+    with connect() as client:
+        _show_end(_follow(client, client.order(order), as_json=as_json), as_json=as_json)
+
+
+def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation], *, as_json: bool) -> None:
+    """Print orders as a table, or as JSON."""
+    rows = [asdict(order) for order in orders]
+    if rows and not as_json:
+        places = Places(client, [row["target"] for row in rows])
+        rows = [{**row, **places.of(row), "state": row["outcome"] or row["status"]} for row in rows]
+    show(rows, COLUMNS, as_json=as_json)
+
+
+def show_status(order: Order | Reboot | Investigation | Update, *, as_json: bool) -> None:
+    """Print an order's status in one line, or all of it as JSON."""
+    if as_json:
+        show_one(asdict(order), as_json=True)
+    else:
+        typer.echo(f"{order.id} is {order.status}.")
+
+
+def follow_order(
+    client: Client, order: Order | Reboot | Investigation, noun: str, path: StreamNoun, *, as_json: bool
+) -> None:
+    """Show an order's progress on the terminal until it ends."""
+    name = Places(client, [order.target]).target(order.agent_id, order.target)
+    live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json)
+    commands, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
+    follow(client, path, order.id, live, commands=commands, cancel=stop)
+
+
+def read_field(text: str) -> tuple[str, Any]:
+    """Read ``name=value``; a value that is JSON is taken as such, any other as text. Raises SettingsError."""
+    name, equals, value = text.partition("=")
+    if not (name and equals):
+        raise SettingsError(f"--set takes FIELD=VALUE, not '{text}'.")
+    try:
+        return name, json.loads(value)
+    except ValueError:
+        return name, value
+
+
+def summary(order: Order, places: Places) -> dict[str, Any]:
+    """Return the main fields of an order; --json has the rest."""
+    return {
+        "order": order.id,
+        "kind": order.kind,
+        **({"playbook": order.spec["playbook"]} if order.kind == "playbook" else {}),
+        "where": places.with_host(order.agent_id, order.target),
+        "status": order.status,
+        "outcome": order.outcome,
+        "reason": order.reason,
+        "waits": order.waiting_for or None,
+        "ordered": f"{moment(order.created_at)} UTC",
+        "started": f"{moment(order.started_at)} UTC" if order.started_at else None,
+        "ended": f"{moment(order.finished_at)} UTC" if order.finished_at else None,
+        "expires": None if order.finished_at or not order.expires_at else f"{moment(order.expires_at)} UTC",
+        "target": _reservation(order),
+        "batch": order.parent_id or None,
+        **{name: value for name, value in (order.result or {}).items() if isinstance(value, str) and name != "receipt"},
+    }
+
+
+def _reservation(order: Order) -> str | None:
+    """Return until when an ended order holds its target."""
+    if order.finished_at is None or order.holds_until is None or parse_stamp(order.holds_until) <= now():
+        return None
+    return f"reserved until its agent reports the end, or {moment(order.holds_until)} UTC"
+
+
+def _follow(client: Client, order: Order, *, as_json: bool) -> Order:
+    follow_order(client, order, "order", "orders", as_json=as_json)
+    return client.order(order.id)
+
+
+def _show_end(order: Order, *, as_json: bool) -> None:
+    if as_json:
+        typer.echo(json.dumps({"event": END, "id": order.id, "order": asdict(order)}))
+    else:
+        typer.echo(f"{order.id}: {order.outcome or order.status}. {order.reason}".rstrip())
+    if order.outcome not in GOOD:
+        raise typer.Exit(1)

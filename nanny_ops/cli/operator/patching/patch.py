@@ -1,0 +1,152 @@
+"""``nanny-ops patch``: order a dry run or an apply, follow it, read its result."""
+
+import sys
+from contextlib import suppress
+from dataclasses import asdict
+from typing import Annotated, Literal, get_args
+
+import typer
+
+from nanny_ops.cli.operator.fleet import proxmox
+from nanny_ops.cli.operator.patching import patch_batch, patch_run
+from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
+from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
+from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.patch import Mode
+from nanny_ops.protocol.watch import END
+
+app = Noun("Patch hosts and guests.")
+app.command("run")(patch_run.run)
+app.add_typer(patch_batch.app, name="batch")
+COLUMNS: dict[str, Column] = {
+    "order": "id",
+    "mode": "mode",
+    "target": "where",
+    "host": "host",
+    "state": "state",
+    "pkgs": "package_count",
+    "when": ("created_at", age),
+    "batch": Extra("batch_id"),
+    "reason": Extra("reason"),
+}
+Order = Annotated[str, id_argument("ORDER", "patches")]
+
+
+@app.command("list")
+def list_patches(
+    agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
+    status: OrderStatus = "",
+    outcome: OrderOutcome = "",
+    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only for this guest: number or name.")] = "",
+    mode: Annotated[str, choice(get_args(Mode), "Only in this mode")] = "",
+    as_json: AsJson = False,
+    limit: Limit = 50,
+) -> None:
+    """List orders, newest first."""
+    with connect() as client:
+        agent_id = find_agent(client, agent)["agent_id"] if agent else ""
+        filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
+        found = [asdict(patch) for patch in client.patches(limit, vmid=proxmox.to_vmid(client, guest), **filters)]
+        if found and not as_json:
+            places = Places(client, [row["target"] for row in found])
+            found = [{**row, **places.of(row)} for row in found]
+    for row in () if as_json else found:
+        row["state"] = row["outcome"] or row["status"] + (", silent" if row["silent_since"] else "")
+    show(found, COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_patch(
+    order: Order,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show one order and the packages it would change or has changed."""
+    with connect() as client:
+        operation = client.patch(order)
+        if watch:
+            follow(client, operation, as_json=as_json)
+        else:
+            where = (
+                "" if as_json else Places(client, [operation.target]).with_host(operation.agent_id, operation.target)
+            )
+            show_order(operation, as_json=as_json, where=where)
+
+
+@app.command("watch")
+def watch_patch(
+    order: Annotated[str, id_argument("ORDER", "patches", "patch-batches", text="The id of an order, or of a batch.")],
+    as_json: AsJson = False,
+) -> None:
+    """Follow the output of an order or a batch from its start to its end."""
+    with connect() as client:
+        if order.startswith("batch-"):
+            patch_batch.follow_batch(client, client.batch(order), as_json=as_json)
+        else:
+            follow(client, client.patch(order), as_json=as_json)
+
+
+@app.command("cancel")
+def cancel(order: Order, as_json: AsJson = False) -> None:
+    """Cancel an order; its agent stops a running script."""
+    with connect() as client:
+        operation = client.cancel_patch(order)
+    if as_json:
+        show_one(asdict(operation), as_json=True)
+    else:
+        typer.echo(f"{operation.id} is {operation.status}.")
+        if held := kept(operation):
+            typer.echo(f"{operation.target}: {held}")
+
+
+@app.command("release")
+def release(order: Order, as_json: AsJson = False) -> None:
+    """Release the target of an ended order whose agent can no longer confirm that the script has exited.
+
+    Nothing is stopped on the target: make sure that no package manager runs there any more.
+    """
+    with connect() as client:
+        operation = client.release_patch(order)
+    if as_json:
+        show_one(asdict(operation), as_json=True)
+    else:
+        typer.echo(f"{operation.id} holds no target.")
+
+
+@app.command("log")
+def log(
+    order: Order,
+    stderr: Annotated[bool, typer.Option("--stderr", help="Print stderr instead.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow until the order ends.")] = False,
+) -> None:
+    """Print the script's output so far."""
+    with connect() as client:
+        if watch:
+            _follow_output(client, order, "stderr" if stderr else "stdout")
+        else:
+            _write(client.output(order, "stderr" if stderr else "stdout"))
+
+
+def _follow_output(client: Client, order: str, stream: Literal["stdout", "stderr"]) -> None:
+    """Print an output as it grows; events only trigger a read, since their text is not the script's exact bytes."""
+    offset = 0
+    for name, data in client.watch("patches", order):
+        if name == END or data.get("stream") == stream:
+            with suppress(NotFound):  # it ended before it printed anything
+                piece = client.output(order, stream, offset)
+                offset += len(piece)
+                _write(piece)
+
+
+def _write(data: bytes) -> None:
+    if sys.stdout.isatty():
+        sys.stdout.write(printable(data.decode("utf-8", "replace")))
+    else:
+        sys.stdout.buffer.write(data)
+    sys.stdout.flush()

@@ -1,0 +1,146 @@
+"""``nanny-ops patch batch``: orders that were placed together, seen and cancelled together."""
+
+import json
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
+from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.patch_batch import BatchTarget, PatchBatch, Skipped
+from nanny_ops.protocol.progress import Meter, planned
+from nanny_ops.protocol.watch import END
+
+app = Noun("Orders that were placed together.")
+COLUMNS: dict[str, Column] = {
+    "batch": "id",
+    "mode": "mode",
+    "state": "state",
+    "orders": "placed",
+    "left out": Extra("left_out"),
+    "came to": "came_to",
+    "when": ("created_at", age),
+}
+TARGETS: dict[str, Column] = {
+    "order": "operation_id",
+    "target": "where",
+    "node": Extra("node"),
+    "state": "state",
+    "pkgs": "package_count",
+    "reason": "reason",
+}
+SKIPPED: dict[str, Column] = {"target": "where", "node": Extra("node"), "why": "why", "reason": "reason"}
+#: Exit codes: an order did not succeed; no target matches.
+UNSUCCESSFUL, EMPTY = 1, 4
+Key = Annotated[str, id_argument("BATCH", "patch-batches")]
+
+
+@app.command("list")
+def list_batches(as_json: AsJson = False, limit: Limit = 50) -> None:
+    """List batches, newest first."""
+    with connect() as client:
+        found = [asdict(batch) for batch in client.batches(limit)]
+    for row in () if as_json else found:
+        row["mode"], row["came_to"] = row["order"]["mode"], came_to(row["summary"], row["unprotected"])
+    show(found, COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_one_batch(
+    batch: Key,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show a batch: the status of each order, and skipped targets with reasons."""
+    with connect() as client:
+        found = client.batch(batch)
+        if watch:
+            follow_batch(client, found, as_json=as_json)
+            return
+    show_batch(found, as_json=as_json)
+
+
+@app.command("cancel")
+def cancel(batch: Key, as_json: AsJson = False) -> None:
+    """Cancel all open orders of a batch; agents stop running scripts."""
+    with connect() as client:
+        found = client.cancel_batch(batch)
+    if as_json:
+        show_one(asdict(found), as_json=True)
+    else:
+        typer.echo(f"{found.id} is {found.state}: {came_to(found.summary, found.unprotected)}.")
+
+
+def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
+    """Print a batch or a preview."""
+    if as_json:
+        show_one(asdict(batch), as_json=True)
+        return
+    show_one(
+        {
+            "batch": batch.id or "none: this is a preview",
+            "what": "apply" if batch.order.mode == "apply" else "dry run, changes nothing",
+            "state": None if batch.dry else batch.state,
+            "orders": batch.placed,
+            "left out": batch.left_out,
+            "came to": came_to(batch.summary, batch.unprotected),
+            "waiting": batch.waiting,
+            "ordered": f"{moment(batch.created_at)} UTC",
+        },
+        as_json=False,
+    )
+    if batch.targets:
+        print()
+        rows = [{**asdict(target), "where": display_name(target), "state": _state(target)} for target in batch.targets]
+        show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
+    if batch.skipped:
+        print()
+        left = [{**asdict(target), "where": display_name(target)} for target in batch.skipped]
+        show(left, SKIPPED, as_json=False, title="Left out")
+
+
+def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:
+    """Show all orders live until each has ended; with ``as_json`` a line of JSON for each event.
+
+    The exit code is 1 if an order did not succeed.
+    """
+    orders = {
+        target.operation_id: FollowedOrder(display_name(target), Meter(planned(batch.order)))
+        for target in batch.targets
+    }
+    live = Live(orders, as_json=as_json)
+    commands, cancel = f"nanny-ops patch watch {batch.id}", f"nanny-ops patch batch cancel {batch.id}"
+    follow(client, "patch-batches", batch.id, live, commands=commands, cancel=cancel)
+    ended = client.batch(batch.id)
+    if as_json:
+        event = {"event": END, "id": ended.id, "state": ended.state, "summary": ended.summary}
+        print(json.dumps({**event, "batch": asdict(ended)}), flush=True)
+    else:
+        show_batch(ended, as_json=False)
+    if any(target.outcome not in set(GOOD) for target in ended.targets):
+        raise typer.Exit(UNSUCCESSFUL)
+
+
+def display_name(target: BatchTarget | Skipped) -> str:
+    """Return a target's display name: ``101 web1``, or a host's name."""
+    return f"{target.target.partition(':')[2]} {target.name or ''}".strip() or target.node or target.target
+
+
+def came_to(summary: dict[str, int], unprotected: int) -> str:
+    """Format the counts, and how many of those targets were patched without their protection."""
+    return format_counts(summary) + (f"; {unprotected} patched without a snapshot or backup" if unprotected else "")
+
+
+def _state(target: BatchTarget) -> str:
+    return (target.outcome or target.status) + ", unprotected" * bool(target.unprotected)
+
+
+def format_counts(summary: dict[str, int]) -> str:
+    """Format the counts by outcome."""
+    return ", ".join(f"{number} {outcome}" for outcome, number in summary.items())

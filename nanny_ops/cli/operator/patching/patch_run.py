@@ -1,0 +1,327 @@
+"""``nanny-ops patch run``: one order, or with selection options one for each matching target."""
+
+import inspect
+import uuid
+from dataclasses import asdict, dataclass, fields
+from typing import Annotated, Any, get_args, get_type_hints
+
+import typer
+
+from nanny_ops.cli.operator.fleet import proxmox
+from nanny_ops.cli.operator.patching import patch_choice as choice
+from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
+from nanny_ops.cli.operator.patching.patch_view import follow
+from nanny_ops.cli.operator.patching.patch_wait import Waiter
+from nanny_ops.cli.operator.support.choice import choice as one_of
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.name_lookup import find_agent, is_vmid
+from nanny_ops.cli.operator.support.short_id import prefix_callback
+from nanny_ops.cli.terminal.table import AsJson, show_one, warn
+from nanny_ops.client import Client
+from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
+from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
+
+TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
+Words = list[str] | None
+
+
+EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
+ONLY_HELP = "Only these packages; repeatable or comma-separated."
+#: Options whose names and values are those of the order.
+PASSED_THROUGH = (
+    "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
+    "backup_storage", "rollback", "snapshot_keep", "start_stopped",
+)  # fmt: skip
+
+
+@dataclass(frozen=True, kw_only=True)
+class RawOptions:
+    """Every option of the command, as typed."""
+
+    agent: Annotated[str, typer.Option(help="The agent's host name or id; not needed with --guest.")] = ""
+    guest: Annotated[Words, typer.Option("--guest", "--lxc", help="A guest's number or name; repeatable.")] = None
+    vmid: Annotated[Words, typer.Option(help="Guests by number: 100, or 100-120.", rich_help_panel=TARGETS_PANEL)] = (
+        None
+    )
+    name: Annotated[Words, typer.Option(help="By name; 'web*' is a pattern.", rich_help_panel=TARGETS_PANEL)] = None
+    tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=TARGETS_PANEL)] = None
+    pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=TARGETS_PANEL)] = None
+    node: Annotated[Words, typer.Option(help="The guests on a node, not the node.", rich_help_panel=TARGETS_PANEL)] = (
+        None
+    )
+    cluster: Annotated[Words, typer.Option(help="In a cluster.", rich_help_panel=TARGETS_PANEL)] = None
+    os: Annotated[Words, typer.Option(help="By distribution or family.", rich_help_panel=TARGETS_PANEL)] = None
+    kind: Annotated[
+        Words, one_of(("host", "lxc", "qemu"), "By kind (guests by default)", rich_help_panel=TARGETS_PANEL)
+    ] = None
+    security_updates: Annotated[
+        bool,
+        typer.Option(
+            "--security-updates",
+            help="Targets with known security updates; see --security-only.",
+            rich_help_panel=TARGETS_PANEL,
+        ),
+    ] = False
+    updates: Annotated[
+        str, one_of(("security", "any", "unknown"), "With known updates", rich_help_panel=TARGETS_PANEL)
+    ] = ""
+    every: Annotated[bool, typer.Option("--all", help="All guests.", rich_help_panel=TARGETS_PANEL)] = False
+    preview: Annotated[
+        bool, typer.Option("--preview", help="Only list the selected targets.", rich_help_panel=TARGETS_PANEL)
+    ] = False
+    exclude_vmid: Annotated[Words, typer.Option(help="Exclude guests by ID.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_name: Annotated[Words, typer.Option(help="Exclude by name.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
+    apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Install updates, or only list them.")] = False
+    exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
+    only: Annotated[Words, typer.Option(help=ONLY_HELP)] = None
+    security_only: Annotated[
+        bool, typer.Option("--security-only", help="Install only security updates.", rich_help_panel=METHOD_PANEL)
+    ] = False
+    dist_upgrade: Annotated[
+        bool, typer.Option("--dist-upgrade", help="Allow removal of packages.", rich_help_panel=METHOD_PANEL)
+    ] = False
+    autoremove: Annotated[
+        bool, typer.Option("--autoremove", help="Remove unused dependencies.", rich_help_panel=METHOD_PANEL)
+    ] = False
+    conffiles: Annotated[
+        str,
+        one_of(
+            get_args(Conffiles),
+            "Keep modified config files, or hold back their packages",
+            rich_help_panel=METHOD_PANEL,
+        ),
+    ] = "keep"
+    repair: Annotated[
+        bool, typer.Option("--repair", help="Repair an interrupted run first.", rich_help_panel=METHOD_PANEL)
+    ] = False
+    lock_timeout: Annotated[int, duration("Time to wait for a lock.", rich_help_panel=METHOD_PANEL)] = (
+        DEFAULT_LOCK_TIMEOUT
+    )
+    as_shown: Annotated[
+        str,
+        typer.Option(
+            help="Install only what this dry run listed.",
+            callback=prefix_callback("patches"),
+            rich_help_panel=METHOD_PANEL,
+        ),
+    ] = ""
+    script: Annotated[
+        str,
+        typer.Option(
+            help="A script's id; by default the shipped one for the target.",
+            callback=prefix_callback("scripts"),
+            rich_help_panel=METHOD_PANEL,
+        ),
+    ] = ""
+    script_args: Annotated[
+        str, typer.Option(help="Further arguments for the script.", rich_help_panel=METHOD_PANEL)
+    ] = ""
+    timeout: Annotated[int, duration("Time the script may run.", low=1, rich_help_panel=METHOD_PANEL)] = DEFAULT_TIMEOUT
+    expires_at: Annotated[
+        str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).", rich_help_panel=METHOD_PANEL)
+    ] = ""
+    protect: Annotated[
+        str,
+        one_of(get_args(Protect), "Snapshot or backup before the patch", rich_help_panel=SAFETY_PANEL),
+    ] = "none"
+    backup_max_age: Annotated[int, duration("Maximum age of a backup.", unit="h", rich_help_panel=SAFETY_PANEL)] = 24
+    backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=SAFETY_PANEL)] = ""
+    snapshot_keep: Annotated[
+        int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
+    ] = None
+    snapshot_max_age: Annotated[
+        int | None, duration("Time to keep snapshots.", unit="h", high=8760, rich_help_panel=SAFETY_PANEL)
+    ] = None
+    rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=SAFETY_PANEL)] = "auto"
+    start_stopped: Annotated[
+        bool,
+        typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=SAFETY_PANEL),
+    ] = False
+    bake: Annotated[int, duration("Time to wait before health checks.", rich_help_panel=SAFETY_PANEL)] = 0
+    pre_hook: Annotated[
+        Words,
+        typer.Option(
+            help="SCRIPT or SCRIPT:ignore, run before.",
+            callback=prefix_callback("scripts"),
+            rich_help_panel=SAFETY_PANEL,
+        ),
+    ] = None
+    post_hook: Annotated[
+        Words,
+        typer.Option(
+            help="SCRIPT, SCRIPT:ignore or SCRIPT:always, run after.",
+            callback=prefix_callback("scripts"),
+            rich_help_panel=SAFETY_PANEL,
+        ),
+    ] = None
+    probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=SAFETY_PANEL)] = None
+    watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=SAFETY_PANEL)
+    ] = False
+    quiet: Annotated[
+        bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=SAFETY_PANEL)
+    ] = False
+    as_json: AsJson = False
+
+
+def run(**given: Any) -> None:
+    """Order a dry run, or with --apply an update, on one target or a selection."""
+    typed = RawOptions(**given)
+    if (typed.wait or typed.quiet) and (typed.watch or typed.preview):
+        raise SettingsError("--wait and --quiet cannot be combined with --watch or --preview.")
+    if typed.quiet and typed.as_json:
+        raise SettingsError("--quiet prints no result; use --wait with --json.")
+    order, select, exclusions = parse(typed)
+    guests = list(dict.fromkeys(choice.split_values(typed.guest)))
+    if guests and (select or typed.every):
+        raise SettingsError("--guest names guests one by one; with selection options give --vmid or --name.")
+    if not (typed.every or typed.preview or exclusions) and _is_single(select, guests):
+        bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
+        _run_one(typed, str((guests or select.get("vmids") or [""])[0]), order | bound)
+        return
+    if typed.as_shown:
+        raise SettingsError("--as-shown is for one target: give one --guest, or --agent for a host.")
+    if not typed.quiet:
+        choice.explain(select, order)
+    body = {"order": order, "select": select, "exclude": exclusions, "all": typed.every, "dry": typed.preview}
+    _run_many(typed, body)
+
+
+#: typer reads the options of a command from its signature: here they are the fields of a class.
+HINTS = get_type_hints(RawOptions, include_extras=True)
+run.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
+    [
+        inspect.Parameter(
+            field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=HINTS[field.name]
+        )
+        for field in fields(RawOptions)
+    ]
+)
+run.__annotations__ = HINTS
+
+
+def parse(typed: RawOptions) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
+    """Return the terms of the order, the selection and the exclusion. Raises SettingsError."""
+    return _order(typed), _select(typed), _exclusions(typed)
+
+
+def _order(typed: RawOptions) -> dict[str, Any]:
+    hooks = [choice.hook("pre", text) for text in typed.pre_hook or ()]
+    return {
+        "mode": "apply" if typed.apply else "dry-run",
+        "exclude": choice.split_values(typed.exclude),
+        "only": choice.split_values(typed.only),
+        "script_id": typed.script,
+        "timeout_seconds": typed.timeout,
+        "lock_timeout_seconds": typed.lock_timeout,
+        "backup_max_age_hours": typed.backup_max_age,
+        "snapshot_max_age_hours": typed.snapshot_max_age,
+        "bake_seconds": typed.bake,
+        "hooks": [*hooks, *(choice.hook("post", text) for text in typed.post_hook or ())],
+        "probes": [choice.probe(text) for text in typed.probe or ()],
+        **{name: getattr(typed, name) for name in PASSED_THROUGH},
+    }
+
+
+def _select(typed: RawOptions) -> dict[str, Any]:
+    named = {
+        "names": typed.name,
+        "tags": typed.tag,
+        "pools": typed.pool,
+        "nodes": typed.node,
+        "clusters": typed.cluster,
+        "os": typed.os,
+        "kinds": typed.kind,
+    }
+    if typed.security_updates and typed.updates not in {"", "security"}:
+        raise SettingsError(f"--security-updates and --updates {typed.updates} contradict each other; keep one.")
+    updates = typed.updates or ("security" if typed.security_updates else "")
+    return {**_split_options(named), **choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
+
+
+def _exclusions(typed: RawOptions) -> dict[str, Any]:
+    named = {
+        "names": typed.exclude_name,
+        "tags": typed.exclude_tag,
+        "pools": typed.exclude_pool,
+        "nodes": typed.exclude_node,
+    }
+    return {**_split_options(named), **choice.numbers(typed.exclude_vmid)}
+
+
+def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
+    agent, as_json = typed.agent, typed.as_json
+    if typed.backup_storage and typed.protect in {"none", "require-snapshot"}:
+        typer.echo("--backup-storage has no effect; it needs --protect prefer-snapshot or require-backup.", err=True)
+    with connect() as client:
+        agent_id, vmid = resolve_target(client, agent, guest)
+        operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
+        if typed.wait or typed.quiet:
+            Waiter(client, typed.quiet, as_json).for_order(operation.id, guest or agent)
+        elif typed.watch:
+            follow(client, operation, as_json=as_json)
+        elif as_json:
+            show_one(asdict(operation), as_json=True)
+        else:
+            typer.echo(operation.id)
+
+
+def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
+    """Place a batch; the exit code is 4 if no target matches."""
+    agent, as_json = typed.agent, typed.as_json
+    with connect() as client:
+        if typed.guest:
+            body["select"] = {"vmids": _vmids(client, agent, choice.split_values(typed.guest))}
+        if agent:
+            select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
+            body["select"] = {"kinds": ["lxc", "qemu"], **select}
+        batch = client.place_batch(body, key=str(uuid.uuid4()))
+        warn(batch.warnings)
+        if typed.wait or typed.quiet:
+            Waiter(client, typed.quiet, as_json).for_batch(batch)
+        elif typed.watch and batch.placed and not batch.dry:
+            follow_batch(client, batch, as_json=as_json)
+            return
+    show_batch(batch, as_json=as_json)
+    if not batch.placed:
+        raise typer.Exit(EMPTY)
+
+
+def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
+    """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
+    if agent:
+        return find_agent(client, agent)["agent_id"], guest if is_vmid(guest) else str(
+            _vmids(client, agent, [guest])[0]
+        )
+    if not guest:
+        raise SettingsError("Name the targets: --agent for a host, --guest for a guest, or a selection such as --all.")
+    found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
+    return found["agent_id"], f"{found['kind']}-{found['vmid']}"
+
+
+def _vmids(client: Client, agent: str, guests: list[str]) -> list[int]:
+    """Return the numbers of guests; with an agent, of those on its node. Raises NotFound, Conflict."""
+    known = client.inventory("guests", 100_000)
+    if agent:
+        agent_id = find_agent(client, agent)["agent_id"]
+        known = [guest for guest in known if guest["agent_id"] == agent_id]
+    vmids = [proxmox.pick(known, guest, proxmox.GUEST_NAMES, "guest")["vmid"] for guest in guests]
+    for vmid in vmids:
+        if sum(guest["vmid"] == vmid for guest in known) > 1:
+            raise Conflict(f"Several clusters have a guest {vmid}; give --vmid with --cluster.")
+    return vmids
+
+
+def _is_single(select: dict[str, Any], guests: list[str]) -> bool:
+    """Return whether the options name one guest, or with --agent one host, as they did before selections existed."""
+    return len(guests) < 2 and (not select or (set(select) == {"vmids"} and len(select["vmids"]) == 1))
+
+
+def _split_options(named: dict[str, Words]) -> dict[str, list[str]]:
+    return {field: choice.split_values(given) for field, given in named.items() if given}

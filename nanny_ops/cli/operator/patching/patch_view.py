@@ -1,0 +1,184 @@
+"""Follow a patch order on the terminal and print its summary."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict
+from typing import Any
+
+import typer
+
+from nanny_ops.cli.operator.agents import agent as agents
+from nanny_ops.cli.operator.support.live import FollowedOrder, Live
+from nanny_ops.cli.operator.support.live import follow as live_follow
+from nanny_ops.cli.operator.support.name_lookup import Places
+from nanny_ops.cli.terminal.table import age, moment, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.protocol.clock import now, parse_stamp
+from nanny_ops.protocol.operation import GOOD, Outcome, Status
+from nanny_ops.protocol.patch import PatchOperation
+from nanny_ops.protocol.patch_report import PatchReport, Protection
+from nanny_ops.protocol.progress import Meter, planned
+from nanny_ops.protocol.watch import END
+
+PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
+DIFFERENCE_COLUMNS = {"package": "name", "shown": "shown", "done": "done", "why": "why", "because": "reason"}
+SKIPPED_COLUMNS = {
+    "package": "name",
+    "installed": "old_version",
+    "available": "version",
+    "security": "security",
+    "why": "why",
+    "because": "reason",
+}
+
+
+def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
+    """Show an order live on stderr and its end on stdout; the exit code is 1 if it did not succeed.
+
+    With ``as_json`` each event is a line of JSON on stdout; the last one holds the order.
+    """
+
+    def idle() -> None:
+        seen = client.patch(operation.id)
+        if seen.status == Status.PENDING:
+            live.print_message(idle_notice(seen, client.agent(seen.agent_id)))
+
+    places = Places(client, [operation.target])
+    followed = FollowedOrder(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
+    live = Live({operation.id: followed}, as_json=as_json, idle=idle)
+    commands, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
+    live_follow(client, "patches", operation.id, live, commands=commands, cancel=cancel)
+    ended = client.patch(operation.id)
+    if as_json:
+        print(json.dumps({"event": END, "id": ended.id, "operation": asdict(ended)}), flush=True)
+    else:
+        show_order(ended, as_json=False, where=places.with_host(ended.agent_id, ended.target))
+    if ended.outcome not in set(GOOD):
+        raise typer.Exit(1)
+
+
+def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> None:
+    """Print an order with its changed and skipped packages; ``where`` is its target's display name."""
+    if as_json:
+        show_one(asdict(operation), as_json=True)
+        return
+    if operation.report is not None:
+        _show_report(operation.report)
+    packages = [asdict(package) for package in operation.package_list or []]
+    show_one({**summary(operation), **({"where": where} if where else {})}, as_json=False)
+    if packages:
+        print()
+        show(packages, PACKAGES, as_json=False, title=_title(operation))
+    if operation.differences:
+        print()
+        show(
+            [asdict(difference) for difference in operation.differences],
+            DIFFERENCE_COLUMNS,
+            as_json=False,
+            title="Differences from the dry run",
+        )
+
+
+def _title(operation: PatchOperation) -> str:
+    """Return the heading of the package list: a guest that was rolled back has its old packages again."""
+    if operation.mode != "apply":
+        return "Packages that would change"
+    is_rolled_back = operation.outcome == "rolled_back" or (
+        operation.report is not None and operation.report.rolled_back
+    )
+    return "Packages rolled back" if is_rolled_back else "Packages changed"
+
+
+def summary(operation: PatchOperation) -> dict[str, Any]:
+    """Return the main fields of an order; --json has the rest."""
+    kind, _, vmid = operation.target.partition(":")
+    place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
+    ended = operation.finished_at is not None
+    return {
+        "order": operation.id,
+        "what": "apply" if operation.mode == "apply" else "dry run, changes nothing",
+        "where": f"{place}, by {operation.agent_id}",
+        "as shown by": operation.as_shown,
+        "only": operation.only,
+        "without": operation.exclude,
+        "held back": [f"{hold.name} ({hold.reason})" for hold in operation.holds],
+        "protect": operation.protect if operation.protect != "none" else None,
+        "batch": operation.batch_id,
+        "limited to": "security updates" if operation.security_only else None,
+        "status": operation.status,
+        "waits": operation.waiting_for or None,
+        "silent": _silence(operation),
+        "outcome": operation.outcome,
+        "reason": None if operation.waiting_for else operation.reason,
+        "what to do": _remedy(operation),
+        "target": kept(operation),
+        "exit code": operation.exit_code or None,
+        "took": None if operation.duration is None else f"{operation.duration / 1000:.1f} s",
+        "packages": operation.package_count,
+        "ordered": f"{moment(operation.created_at)} UTC",
+        "ended": f"{moment(operation.finished_at)} UTC" if ended else None,
+        "lapses": f"{moment(operation.expires_at)} UTC" if operation.status in {"pending", "delivered"} else None,
+    }
+
+
+def _remedy(operation: PatchOperation) -> str | None:
+    """Return what docs/outcomes.md advises; None after a success, or for an outcome that only newer releases know."""
+    if operation.outcome in set(GOOD) or operation.outcome not in set(Outcome):
+        return None
+    return Outcome(operation.outcome).remedy.replace("ORDER", operation.id).replace("`", "'")
+
+
+def _show_report(report: PatchReport) -> None:
+    """Print the parts of a job's report that are not empty, except its packages."""
+    shield = report.protection
+    fields = {
+        "protected by": _shield(shield) if shield and shield.kind != "none" else None,
+        "not protected": shield.why_not if shield else None,
+        "rolled back": report.rolled_back,
+        "needs a reboot": report.reboot_why or report.reboot_required or None,
+        "to be restarted": report.services,
+        "new files beside": report.conffiles,
+        "not refreshed": report.not_refreshed,
+        "unhealthy": [f"{probe.name}: {probe.reason}" for probe in report.probes if probe.healthy is False],
+        "failed steps": [f"{step.name}: {step.reason}" for step in report.steps if step.outcome == "failed"],
+        "target now": report.left_in,
+        "notes": report.notes,
+    }
+    if any(value not in (None, "", []) for value in fields.values()):
+        print()
+        show_one(fields, as_json=False)
+    if report.left:
+        print()
+        show([asdict(package) for package in report.left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
+
+
+def _shield(shield: Protection) -> str:
+    exists = shield.kept and not shield.removed_since
+    return f"{shield.kind} {shield.name}" + ("" if exists else ", which no longer exists")
+
+
+def _silence(operation: PatchOperation) -> str | None:
+    if operation.silent_since is None:
+        return None
+    return f"its agent has been silent since {moment(operation.silent_since)} UTC; the script may still be running"
+
+
+def kept(operation: PatchOperation) -> str | None:
+    """Describe until when an ended order holds its target, and how to release it."""
+    held = operation.holds_until
+    if operation.finished_at is None or held is None or parse_stamp(held) <= now():
+        return None
+    return (
+        f"kept from other orders until its agent confirms the script's exit, or {moment(held)} UTC; "
+        f"if nothing runs there any more, 'nanny-ops patch release {operation.id}' releases it"
+    )
+
+
+def idle_notice(operation: PatchOperation, agent: Mapping[str, Any]) -> str:
+    """Return the notice that the agent has not fetched an order, with the agent's state and what to do."""
+    seen = f"last seen {age(agent['last_seen'])}" if agent["last_seen"] else "never seen"
+    return (
+        f"Waiting: agent {agent['hostname']} has not fetched this order yet ({agents.state(agent)}, {seen}); "
+        f"is 'nanny-agent run' running there? It may begin until {moment(operation.expires_at)} UTC. "
+        f"Ctrl-C only stops waiting; 'nanny-ops patch cancel {operation.id}' cancels the order."
+    )

@@ -1,0 +1,154 @@
+"""``nanny-ops rollout``: patch many targets ring by ring."""
+
+import uuid
+from dataclasses import asdict
+from typing import Annotated, Any, get_args
+
+import typer
+
+from nanny_ops.cli.operator.patching.patch_batch import format_counts
+from nanny_ops.cli.operator.patching.patch_choice import explain
+from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.cli.operator.rollouts.rollout_terms import PANEL, to_terms, with_terms
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.short_id import BY_NAME, id_argument
+from nanny_ops.cli.terminal import exit_code, prompt
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show
+from nanny_ops.client import Client
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
+
+app = Noun("Patch many targets ring by ring.")
+COLUMNS: dict[str, Column] = {
+    "rollout": "id",
+    "name": "name",
+    "state": "state",
+    "targets": ("counts", format_counts),
+    "created": ("created_at", age),
+}
+ACTIONS: dict[RolloutAction, str] = {
+    "pause": "Pause a rollout; no further order starts.",
+    "halt": "Halt a rollout and send its alert, as if a ring had failed.",
+    "resume": "Continue; the failures that halted it are accepted.",
+    "retry": "Try the failed and missed targets again.",
+    "skip-ring": "Skip the rest of the current ring and its bake time.",
+    "abort": "End a rollout permanently; running orders finish.",
+}
+Key = Annotated[str, id_argument("ROLLOUT", "rollouts", text=BY_NAME)]
+Title = Annotated[str, typer.Argument(metavar="NAME", help="A name for the rollout, shown in lists.")]
+Window = Annotated[str, typer.Option(help="Work only in this window.")]
+Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]
+Hash = Annotated[
+    str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.", rich_help_panel=PANEL)
+]
+Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or halts.")]
+
+
+@app.command("plan")
+@with_terms
+def plan(title: Title = "", window: Window = "", until: Until = "", as_json: AsJson = False, **given: Any) -> None:
+    """Show what 'rollout start' would do with the same options."""
+    request = to_terms(given) | {"name": title, "window": window, "until": until}
+    explain(request["select"], request["policy"])
+    with connect() as client:
+        rollout_view.show_plan(client.plan_rollout(request), as_json=as_json)
+
+
+@app.command("start")
+@with_terms
+def start(
+    title: Title = "",
+    window: Window = "",
+    until: Until = "",
+    plan_hash: Hash = "",
+    watch: Watch = False,
+    as_json: AsJson = False,
+    **given: Any,
+) -> None:
+    """Start a rollout of dry runs, or with --apply of updates."""
+    request = to_terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
+    explain(request["select"], request["policy"])
+    with connect() as client:
+        started = client.start_rollout(request, key=str(uuid.uuid4()))
+        if not as_json:
+            rollout_view.print_warnings(client.rollout_plan(started.id))
+        _report(client, started, watch=watch, as_json=as_json)
+
+
+@app.command("list")
+def list_rollouts(
+    state: Annotated[str, choice(get_args(RolloutState), "Only in this state")] = "",
+    name: Annotated[str, typer.Option(help="Only with this name, or of this schedule.")] = "",
+    as_json: AsJson = False,
+    limit: Limit = 50,
+) -> None:
+    """List rollouts, newest first."""
+    with connect() as client:
+        show([asdict(rollout) for rollout in client.rollouts(limit, state=state, name=name)], COLUMNS, as_json=as_json)
+
+
+@app.command("show")
+def show_rollout(
+    rollout: Key,
+    its_plan: Annotated[bool, typer.Option("--plan", help="Show its plan.")] = False,
+    watch: Watch = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show a rollout with its rings and failures, and the plan if that awaits approval."""
+    with connect() as client:
+        if its_plan:
+            rollout_view.show_plan(client.rollout_plan(rollout), as_json=as_json)
+            return
+        found = client.rollout(rollout)
+        if found.state == "awaiting_approval" and not as_json:
+            rollout_view.show_plan(client.rollout_plan(rollout), as_json=False)
+            print()
+        _report(client, found, watch=watch, as_json=as_json)
+
+
+@app.command("targets")
+def list_targets(
+    rollout: Key,
+    state: Annotated[str, choice(get_args(TargetState), "Only in this state")] = "",
+    as_json: AsJson = False,
+    limit: Limit = MAX_TARGETS,
+) -> None:
+    """List the targets of a rollout."""
+    with connect() as client:
+        targets = client.rollout_targets(rollout, limit, state=state)
+        if as_json:
+            show([asdict(target) for target in targets], {}, as_json=True)
+        else:
+            rollout_view.show_targets(client.rollout(rollout), targets)
+
+
+@app.command("approve")
+def approve(rollout: Key, plan_hash: Hash = "", watch: Watch = False, as_json: AsJson = False) -> None:
+    """Approve a plan; without --plan it is shown first."""
+    if as_json and not plan_hash:
+        raise SettingsError("With --json give --plan HASH; 'nanny-ops rollout show ROLLOUT --plan' shows it.")
+    with connect() as client:
+        if not plan_hash:
+            shown = client.rollout_plan(rollout)
+            rollout_view.show_plan(shown, as_json=False)
+            if not prompt.confirm("Approve this plan?", f"--plan {shown.hash[:12]}"):
+                raise typer.Exit(exit_code.FAILED)
+            plan_hash = shown.hash
+        _report(client, client.approve_rollout(rollout, plan_hash), watch=watch, as_json=as_json)
+
+
+def _report(client: Client, rollout: Rollout, *, watch: bool, as_json: bool) -> None:
+    (rollout_view.follow if watch else rollout_view.show_rollout)(client, rollout, as_json=as_json)
+
+
+def _add_action(action: RolloutAction) -> None:
+    @app.command(action, help=ACTIONS[action])
+    def steer(rollout: Key, watch: Watch = False, as_json: AsJson = False) -> None:
+        with connect() as client:
+            _report(client, client.steer_rollout(rollout, action), watch=watch, as_json=as_json)
+
+
+for _action in ACTIONS:
+    _add_action(_action)

@@ -1,0 +1,108 @@
+"""The options of a rollout: those of ``patch run``, with rings, reboots and approvals."""
+
+import inspect
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields
+from typing import Annotated, Any, get_args, get_type_hints
+
+import typer
+
+from nanny_ops.cli.operator.patching import patch_choice, patch_run
+from nanny_ops.cli.operator.patching.patch_run import METHOD_PANEL, Words
+from nanny_ops.cli.operator.support import repetition
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.duration import duration, parse_duration
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.rollout import RebootRule
+
+PANEL = "Rollout"
+#: Options of ``patch run`` that are about a single order or about that command's output.
+LEFT_OUT = frozenset({"agent", "guest", "preview", "as_shown", "expires_at", "watch", "wait", "quiet", "as_json"})
+RING = "tag=TAG, name=PATTERN or N%, then any of concurrency=N, bake=30m, failures=N or N%, accept=OUTCOME, label=TEXT"
+LISTS = {"tag": "tags", "name": "names", "accept": "accept"}
+NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failures", "failures%": "max_failure_percent"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Terms(patch_run.RawOptions):
+    """The options, as typed."""
+
+    # Common options in "patch run"; here the help has no room for them.
+    exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=METHOD_PANEL)] = None
+    only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=METHOD_PANEL)] = None
+    ring: Annotated[Words, typer.Option(help=f"Add a ring; comma-separated: {RING}.", rich_help_panel=PANEL)] = None
+    reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
+    reboot_timeout: Annotated[
+        str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
+    ] = "15m"
+    service_tag: Annotated[
+        Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
+    ] = None
+    max_wait: Annotated[
+        str,
+        typer.Option(
+            help="Time after which a target that cannot start is missed.", metavar="DURATION", rich_help_panel=PANEL
+        ),
+    ] = "15m"
+    approvers: Annotated[
+        int, typer.Option(min=0, max=2, help="Users who must approve the plan.", rich_help_panel=PANEL)
+    ] = 0
+    approval_hours: Annotated[
+        int, duration("Time until the request for approval expires.", unit="h", low=1, high=720, rich_help_panel=PANEL)
+    ] = 72
+
+
+def with_terms(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options to a command, which gets them as ``**given``."""
+    hints = {name: hint for name, hint in get_type_hints(Terms, include_extras=True).items() if name not in LEFT_OUT}
+    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
+    added = [
+        inspect.Parameter(
+            field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=hints[field.name]
+        )
+        for field in fields(Terms)
+        if field.name in hints
+    ]
+    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
+    command.__annotations__ |= hints
+    return command
+
+
+def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of RolloutTerms for the options. Raises SettingsError."""
+    typed = Terms(**given)
+    policy, select, exclude = patch_run.parse(typed)
+    return {
+        "policy": policy,
+        "select": select,
+        "exclude": exclude,
+        "all": typed.every,
+        "rings": [parse_ring(text) for text in typed.ring or ()],
+        "reboot": typed.reboot,
+        "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
+        "wait_seconds": parse_duration(typed.max_wait),
+        "approvers": typed.approvers,
+        "approval_hours": typed.approval_hours,
+        **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
+    }
+
+
+def parse_ring(text: str) -> dict[str, Any]:
+    """Parse a ring such as ``tag=canary,bake=30m`` or ``50%,concurrency=8``. Raises SettingsError."""
+    lists: dict[str, list[str]] = {}
+    single: list[tuple[str, Any]] = []
+    for part in text.split(","):
+        key, _, value = (name.strip() for name in part.rpartition("="))
+        number = re.fullmatch(r"([0-9]{1,9}) ?(%?)", value)
+        if key in LISTS and value:
+            lists.setdefault(LISTS[key], []).append(value)
+        elif key == "label":
+            single.append(("name", value))
+        elif key == "bake":
+            single.append(("bake_seconds", parse_duration(value)))
+        elif number and key + number[2] in NUMBERS:
+            single.append((NUMBERS[key + number[2]], int(number[1])))
+        else:
+            raise SettingsError(f"--ring: '{part}' is not understood; write {RING}.")
+    return lists | repetition.to_fields("--ring", single)

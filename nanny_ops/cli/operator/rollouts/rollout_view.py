@@ -1,0 +1,181 @@
+"""Rollouts and their plans on the terminal."""
+
+import json
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import Any
+
+import typer
+
+from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts
+from nanny_ops.cli.terminal import exit_code
+from nanny_ops.cli.terminal.table import Column, Extra, age, moment, printable, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.value_format import format_duration, join_first
+from nanny_ops.client import Client
+from nanny_ops.protocol.patch_batch import Skipped
+from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
+
+PLANNED: dict[str, Column] = {
+    "target": "where",
+    "node": "node",
+    "pkgs": "count",
+    "dry run": "age",
+    "reboot": "reboot",
+    "protection": "protection",
+    "estimate": "estimate",
+    "services": "services",
+}
+PACKAGES: dict[str, Column] = {
+    "package": "name",
+    "from": "old_version",
+    "to": "version",
+    "security": "security",
+    "targets": "count",
+}
+RINGS: dict[str, Column] = {
+    "ring": "name",
+    "state": "state",
+    "may fail": "error_budget",
+    "targets": ("counts", format_counts),
+}
+TARGETS: dict[str, Column] = {
+    "target": "where",
+    "ring": "ring",
+    "node": Extra("node"),
+    "state": "state",
+    "outcome": "outcome",
+    "order": "order",
+    "reason": "reason",
+}
+#: Targets that a warning names, and that ``show`` lists of each state.
+MAX_NAMED, MAX_LISTED = 5, 20
+
+
+def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
+    """Print a plan, with its summary last, so that it stays visible."""
+    warn(plan.unmatched)
+    if as_json:
+        show_one(asdict(plan), as_json=True)
+        return
+    targets = [target for ring in plan.rings for target in ring.targets]
+    for ring in plan.rings:
+        bake = f", bakes {format_duration(ring.bake_seconds)}" if ring.bake_seconds else ""
+        accept = "".join(f", accepts {outcome}" for outcome in ring.accept)
+        title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{accept}{bake}"
+        _section(title, [_planned(target) for target in ring.targets], PLANNED)
+    _section("Packages", [{**asdict(item), "count": len(names)} for item, names in plan.packages().items()], PACKAGES)
+    warnings = [
+        {"count": len(names), "names": names[:MAX_NAMED], "text": text} for text, names in plan.warnings().items()
+    ]
+    _section("Warnings", warnings, {"targets": "count", "such as": "names", "warning": "text"})
+    _section("Left out", [{**asdict(target), "where": _target_label(target)} for target in plan.skipped], SKIPPED)
+    reboots, end = Counter(target.reboot for target in targets), plan.estimated_end
+    summary = {
+        "plan": plan.hash[:12],
+        "policy": plan.request.describe_policy(),
+        "targets": len(targets),
+        "reboots": f"{reboots['yes']} expected" + (f", {reboots['unknown']} unknown" if reboots["unknown"] else ""),
+        "window": plan.request.window or plan.request.until,
+        "estimated end": f"{moment(end)} UTC ({format_duration(plan.estimate_seconds)})"
+        if end
+        else "none in the next windows",
+    }
+    show_one(summary, as_json=False)
+
+
+def print_warnings(plan: RolloutPlan) -> None:
+    """Print on stderr what is not expected to work in a rollout that has been started."""
+    warn(plan.unmatched)
+    for text, names in plan.warnings(brief=True).items():
+        typer.echo(printable(f"Warning: {join_first(names, MAX_NAMED)}: {text}"), err=True)
+
+
+def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
+    """Print a rollout with its rings and the targets that need attention."""
+    if as_json:
+        show_one(asdict(rollout), as_json=True)
+        return
+    needed, verbs = rollout.request.approvers, ["approve"] * (rollout.state == "awaiting_approval") + [*rollout.actions]
+    summary = {
+        "rollout": rollout.id,
+        "name": rollout.name,
+        "state": rollout.state.replace("_", " "),
+        "reason": rollout.reason,
+        "unprotected": f"{rollout.unprotected} patched without a snapshot or backup" if rollout.unprotected else "",
+        "policy": rollout.request.describe_policy(),
+        "approvals": f"{len(rollout.approvals)} of {needed}" if needed else "",
+        "approved by": [approval.email for approval in rollout.approvals],
+        "request expires": age(rollout.approval_expires_at),
+        "window ends": age(rollout.window_end),
+        "actions": verbs,
+    }
+    show_one(summary, as_json=False)
+    print()
+    show([asdict(ring) for ring in rollout.rings], RINGS, as_json=False)
+    states = [state for state in ("failed", "missed", "running") if state in rollout.counts]
+    if notable := [
+        target for state in states for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)
+    ]:
+        print()
+        show_targets(rollout, notable)
+
+
+def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
+    """Print targets, each with its last order."""
+    rows = [
+        asdict(target)
+        | {
+            "where": _target_label(target),
+            "ring": rollout.rings[target.ring].name,
+            "order": [*target.orders.values()][-1:],
+            "state": target.state + ", unprotected" * bool(target.unprotected),
+            "reason": target.reason or target.unprotected,
+        }
+        for target in targets
+    ]
+    show(rows, TARGETS, as_json=False)
+
+
+def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
+    """Print each change until the rollout ends or halts; the exit code is 1 unless every target succeeded."""
+    shown = None
+    try:
+        for _ in client.watch("orders", rollout.id):
+            rollout = client.rollout(rollout.id)
+            if (line := f"{rollout.state}: {printable(rollout.reason)}") != shown and rollout.reason:
+                print(json.dumps(asdict(rollout)) if as_json else line, flush=True)
+            shown = line
+            if rollout.state in {*FINAL_STATES, "halted"}:
+                break
+    except KeyboardInterrupt:
+        typer.echo(
+            f"The rollout keeps running; stop it with 'nanny-ops rollout pause {shortened(rollout.id)}'.", err=True
+        )
+        raise typer.Exit(exit_code.INTERRUPTED) from None
+    if not as_json:
+        print()
+        show_rollout(client, rollout, as_json=False)
+    if rollout.outcome != "ok":
+        raise typer.Exit(exit_code.FAILED)
+
+
+def _section(title: str, rows: Sequence[dict[str, Any]], columns: dict[str, Column]) -> None:
+    if rows:
+        show(rows, columns, as_json=False, title=title)
+        print()
+
+
+def _planned(target: PlannedTarget) -> dict[str, Any]:
+    return vars(target) | {
+        "where": _target_label(target),
+        "count": "unknown" if target.packages is None else len(target.packages),
+        "age": age(target.dry_run_at) or "never",
+        "protection": target.protection + ("?" if target.protection_gap and target.protection != "none" else ""),
+        "estimate": format_duration(target.estimate_seconds)
+        + (" (default)" if target.estimate_source == "default" else ""),
+    }
+
+
+def _target_label(target: PlannedTarget | RolloutTarget | Skipped) -> str:
+    return f"{target.target.partition(':')[2]} {target.name}".strip()

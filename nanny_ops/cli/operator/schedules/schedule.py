@@ -1,0 +1,222 @@
+"""``nanny-ops schedule``: patch a selection in each occurrence of a window."""
+
+# ruff: noqa: ARG001  options are read from the context, which knows whether they were typed
+
+import sys
+from dataclasses import asdict, fields
+from typing import Annotated, Any
+
+import typer
+
+from nanny_ops.cli.operator.maintenance import maintenance_option as drain
+from nanny_ops.cli.operator.maintenance import maintenance_view
+from nanny_ops.cli.operator.patching import patch_choice
+from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
+from nanny_ops.cli.operator.schedules import schedule_option, schedule_view
+from nanny_ops.cli.operator.schedules.schedule_view import show_schedule
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import parse_duration
+from nanny_ops.cli.operator.support.list_follower import Every, Watched
+from nanny_ops.cli.operator.windows.window_view import show_list
+from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.choice import refusal
+from nanny_ops.protocol.schedule import ScheduleRequest
+
+app = Noun("Patch in each occurrence of a window.")
+PANEL = "Schedule"
+Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="The schedule's name.")]
+Only = Annotated[str, typer.Option("--schedule", help="Only this schedule.")]
+Description = Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=PANEL)]
+Offline = Annotated[
+    bool | None, typer.Option(help="Let agents open the window without the control plane.", rich_help_panel=PANEL)
+]
+Maintenance = Annotated[
+    bool | None, typer.Option(help="Drain and patch the selected nodes, as 'node patch' does.", rich_help_panel=PANEL)
+]
+
+
+@app.command("add")
+@with_terms
+def add(
+    context: typer.Context,
+    schedule: Name,
+    window: Annotated[str, typer.Option(help="The name of its window.")],
+    description: Description = None,
+    offline: Offline = None,
+    maintenance: Maintenance = None,
+    parallel: drain.Parallel = 2,
+    restart_containers: drain.RestartContainers = False,
+    with_local_disks: drain.WithLocalDisks = False,
+    allow_downtime: drain.AllowDowntime = False,
+    allow_quorum_loss: drain.AllowQuorumLoss = False,
+    ignore_services: drain.IgnoreServices = False,
+    migration_timeout: drain.MigrationTimeout = "2h",
+    as_json: AsJson = False,
+    **given: Any,
+) -> None:
+    """Create a schedule; it runs at once if its window is open."""
+    own = _without_none(name=schedule, window=window, description=description, offline=offline)
+    request = to_terms(given) | own | {"maintenance": schedule_option.to_maintenance(None, _typed(context))}
+    if not (request["select"] or request["all"]):
+        raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
+    if request["maintenance"] is None:
+        patch_choice.explain(request["select"], request["policy"])
+    with connect() as client:
+        show_schedule(client.add_schedule(request), as_json=as_json)
+
+
+@app.command("list")
+def list_schedules(as_json: AsJson = False, limit: Limit = 500, watch: Watched = False, every: Every = 5) -> None:
+    """List schedules with their next and last run."""
+    with connect() as client:
+        show_list(lambda: client.schedules(limit), schedule_view.to_row, every * watch, as_json=as_json)
+
+
+@app.command("show")
+def show(schedule: Name, as_json: AsJson = False) -> None:
+    """Show a schedule."""
+    with connect() as client:
+        show_schedule(client.schedule(schedule), as_json=as_json)
+
+
+@app.command("change")
+@with_terms
+def change(
+    context: typer.Context,
+    schedule: Name,
+    rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
+    window: Annotated[str | None, typer.Option(help="Another window.")] = None,
+    unset: Annotated[
+        list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
+    ] = None,
+    description: Description = None,
+    offline: Offline = None,
+    maintenance: Maintenance = None,
+    parallel: drain.Parallel = 2,
+    restart_containers: drain.RestartContainers = False,
+    with_local_disks: drain.WithLocalDisks = False,
+    allow_downtime: drain.AllowDowntime = False,
+    allow_quorum_loss: drain.AllowQuorumLoss = False,
+    ignore_services: drain.IgnoreServices = False,
+    migration_timeout: drain.MigrationTimeout = "2h",
+    as_json: AsJson = False,
+    **given: Any,
+) -> None:
+    """Change the given options; work that has started is not affected."""
+    typed = _typed(context)
+    options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
+    names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
+    words = [word.lstrip("-") for word in patch_choice.split_values(unset)]
+    if unknown := [word for word in words if word not in names]:
+        raise SettingsError(f"--unset: {refusal(unknown[0], names)}")
+    reset = [names[word] for word in words]
+    with connect() as client:
+        old = asdict(client.schedule(schedule))
+        request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
+        request |= _without_none(name=rename, window=window, description=description, offline=offline)
+        request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
+        schedule_option.apply_terms(request, typed, reset)
+        show_schedule(client.replace_schedule(old["id"], request), as_json=as_json)
+
+
+@app.command("pause")
+def pause(
+    schedule: Name,
+    until: Annotated[str, typer.Option(help="A date or time in the zone of its window: 2027-01-07.")] = "",
+    as_json: AsJson = False,
+) -> None:
+    """Pause a schedule; no further target starts."""
+    with connect() as client:
+        show_schedule(client.pause_schedule(schedule, until), as_json=as_json)
+
+
+@app.command("resume")
+def resume(schedule: Name, as_json: AsJson = False) -> None:
+    """End a pause, or undo a skip."""
+    with connect() as client:
+        show_schedule(client.resume_schedule(schedule), as_json=as_json)
+
+
+@app.command("skip")
+def skip(schedule: Name, as_json: AsJson = False) -> None:
+    """Skip the next occurrence."""
+    with connect() as client:
+        show_schedule(client.skip_schedule(schedule), as_json=as_json)
+
+
+@app.command("run")
+def run_now(
+    schedule: Name,
+    duration: Annotated[str, typer.Option(help="Length of the window that opens now.", metavar="DURATION")] = "4h",
+    force: Annotated[bool, typer.Option("--force", help="Also during a blackout.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow its work to the end.")] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Run a schedule now."""
+    with connect() as client:
+        started = client.run_schedule(schedule, duration_seconds=parse_duration(duration), force=force)
+        run = started.last_run
+        if watch and run and run.rollout_id:
+            rollout_view.follow(client, client.rollout(run.rollout_id), as_json=as_json)
+        elif watch and run and run.maintenance_id:
+            maintenance_view.follow(client, run.maintenance_id, as_json=as_json)
+        else:
+            show_schedule(started, as_json=as_json)
+
+
+@app.command("runs")
+def list_runs(
+    schedule: Name, as_json: AsJson = False, limit: Limit = 20, watch: Watched = False, every: Every = 5
+) -> None:
+    """List the result of each occurrence, newest first."""
+    with connect() as client:
+        row_of = schedule_view.to_run_row
+        show_list(lambda: client.schedule_runs(schedule, limit), row_of, every * watch, as_json=as_json)
+
+
+@app.command("calendar")
+def show_calendar(
+    month: Annotated[
+        str, typer.Argument(metavar="[MONTH]", help="Month, such as 2027-01; the current one by default.")
+    ] = "",
+    schedule: Only = "",
+    time_zone: Annotated[
+        str, typer.Option(help="IANA name; by default the windows' zone, or UTC if they differ.")
+    ] = "",
+    as_json: AsJson = False,
+) -> None:
+    """Show a month."""
+    with connect() as client:
+        calendar = client.schedule_calendar(month, time_zone, schedule)
+    if as_json:
+        show_one(asdict(calendar), as_json=True)
+    else:
+        schedule_view.show_month(calendar)
+
+
+@app.command("ical")
+def export(schedule: Only = "") -> None:
+    """Print the last month and the next six as an iCal file."""
+    with connect() as client:
+        sys.stdout.buffer.write(client.schedule_feed(schedule))
+
+
+@app.command("remove")
+def remove(schedule: Name) -> None:
+    """Delete a schedule and abort its unfinished work."""
+    with connect() as client:
+        client.remove_schedule(schedule)
+    typer.echo(f"The schedule {schedule} was removed.")
+
+
+def _without_none(**values: Any) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def _typed(context: typer.Context) -> dict[str, Any]:
+    """Return the options that are on the command line, also those with their default value."""
+    sources = {name: context.get_parameter_source(name) for name in context.params}
+    return {name: context.params[name] for name, source in sources.items() if source and source.name == "COMMANDLINE"}

@@ -1,0 +1,62 @@
+"""Options of ``nanny-ops schedule`` as fields of a schedule."""
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from nanny_ops.cli.operator.rollouts.rollout_terms import LEFT_OUT, Terms, to_terms
+from nanny_ops.cli.operator.support.duration import parse_duration
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.maintenance import MaintenanceOptions
+
+_DRAIN = {name.removesuffix("_seconds"): name for name in vars(MaintenanceOptions())} | {"max_wait": "wait_seconds"}
+#: Valid values for the options that do not take "1"; see :func:`_fields_of`.
+_SAMPLES = {"ring": ["1%"], "probe": ["services"], "vmid": ["1", "1-2"], "exclude_vmid": ["1", "1-2"]}
+_NESTED = ("policy", "select", "exclude")
+
+
+def to_maintenance(
+    old: Mapping[str, Any] | None, typed: Mapping[str, Any], unset: Collection[str] = ()
+) -> dict[str, Any] | None:
+    """Return the options of a node maintenance with those that were typed; None for a rollout. Raises SettingsError."""
+    if not typed.get("maintenance", old is not None):
+        if stray := sorted(typed.keys() & _DRAIN.keys() - {"max_wait"}):
+            raise SettingsError(f"--{stray[0].replace('_', '-')} is for a node maintenance; add --maintenance.")
+        return None
+    found = dict(old or {})
+    for option, name in _DRAIN.items():
+        if option in typed:
+            found[name] = parse_duration(typed[option]) if name.endswith("_seconds") else typed[option]
+        elif option in unset:
+            found.pop(name, None)
+    return found
+
+
+def can_unset(option: str) -> bool:
+    """Return whether an option has a default to return to."""
+    return option in _DRAIN or (hasattr(Terms, option) and option not in LEFT_OUT)
+
+
+def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterable[str]) -> None:
+    """Replace in a definition the fields of the options that were typed, and give the ``unset`` ones their default."""
+    options = {option for option in (*typed, *unset) if hasattr(Terms, option)}
+    new = _flatten(to_terms({option: value for option, value in typed.items() if option in options}))
+    # Two options share the list of hooks.
+    new["policy", "hooks"] += [hook for hook in request["policy"]["hooks"] if f"{hook['stage']}_hook" not in options]
+    for part, name in {field for option in options for field in _fields_of(option)}:
+        holder = request[part] if part else request
+        holder.pop(name, None)
+        if (part, name) in new:
+            holder[name] = new[part, name]
+
+
+def _fields_of(option: str) -> set[tuple[str, str]]:
+    """Return the fields that an option sets: those that change with it, so that no second table lists them."""
+    default = getattr(Terms(), option)
+    other = default ^ 1 if isinstance(default, int) else "1" if isinstance(default, str) else ["1"]
+    defaults, changed = _flatten(to_terms({})), _flatten(to_terms({option: _SAMPLES.get(option, other)}))
+    return {field for field, value in changed.items() if value != defaults.get(field)}
+
+
+def _flatten(terms: Mapping[str, Any]) -> dict[tuple[str, str], Any]:
+    nested = {(part, name): value for part in _NESTED for name, value in terms[part].items()}
+    return nested | {("", name): value for name, value in terms.items() if name not in _NESTED}

@@ -1,0 +1,152 @@
+"""Backup and restore of a control plane's data: ``nanny-ops db backup`` and ``db restore``."""
+
+import os
+import tempfile
+from datetime import datetime
+from pathlib import Path
+
+from nanny_ops import __version__
+from nanny_ops.cli.operator.server.serve import bind
+from nanny_ops.control.admin import backup as service
+from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
+from nanny_ops.control.app import open_database
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, postgres_environ
+from nanny_ops.control.playbooks.folder import Folders
+from nanny_ops.control.playbooks.store import playbook_run_store as playbook_run
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.machine.run import run
+from nanny_ops.protocol.clock import stamp
+
+#: Seconds for PostgreSQL's own programs.
+DEADLINE = 7200.0
+#: Also drop what a newer release has added: it would reference the replaced tables and break its next upgrade.
+DROP_ALL = """SET client_min_messages = warning; DO $$ DECLARE found text; BEGIN
+FOR found IN SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND relispartition IS FALSE
+    AND relnamespace = current_schema()::regnamespace AND relowner = current_user::regrole
+LOOP EXECUTE 'DROP TABLE ' || found || ' CASCADE'; END LOOP;
+FOR found IN SELECT oid::regprocedure FROM pg_proc
+    WHERE pronamespace = current_schema()::regnamespace AND proowner = current_user::regrole
+    AND NOT EXISTS (SELECT 1 FROM pg_depend WHERE objid = pg_proc.oid AND deptype = 'e')
+LOOP EXECUTE 'DROP ROUTINE ' || found || ' CASCADE'; END LOOP; END $$"""
+#: Suffix of a replaced database file, which is kept until a user removes it.
+BEFORE = ".before-restore"
+
+
+def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
+    """Write a backup, also while the control plane runs, and delete the oldest; return the new and the deleted files.
+
+    Raises SettingsError, MachineError.
+    """
+    directory = settings.backup_dir
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=".making-", dir=directory) as scratch:
+        database = Path(scratch) / DATABASE[_kind(settings)]
+        _copy(settings, database)
+        manifest = Manifest(version=__version__, revision=_revision(settings), kind=_kind(settings), made_at=stamp(now))
+        created = service.pack(directory / service.file_name(now), manifest, database, settings.data_dir)
+    gone = service.surplus(directory, settings.backup_keep)
+    for old in gone:
+        old.unlink(missing_ok=True)
+    return created, gone
+
+
+def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
+    """Restore a backup and return its manifest; existing data is replaced only with ``force``.
+
+    Raises SettingsError if the control plane is running, or the backup is damaged or from a newer release.
+    """
+    bind(settings).close()  # the port is in use if a control plane is still running
+    settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=".restoring-", dir=settings.data_dir) as scratch:
+        tree = Path(scratch)
+        manifest = service.unpack(file, tree)
+        _fits(settings, manifest, file)
+        if manifest.kind == "sqlite":
+            _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
+        else:
+            _restore_postgres(settings, tree / DATABASE["postgresql"], force=force)
+        _restore_data(settings.data_dir, tree / DATA)
+    if f"{DATA}playbooks/home" in manifest.files:
+        _keep_from_running(settings)
+    return manifest
+
+
+def _keep_from_running(settings: Settings) -> None:
+    """Mark the open playbook runs as started: they may have run since the backup, and no run starts twice."""
+    database, folders = open_database(settings), Folders(settings.data_dir / "playbooks")
+    try:
+        run_ids = database.read_now(playbook_run.open_ids)
+    finally:
+        database.close()
+    for folder in map(folders.of, run_ids):
+        folder.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.begin()
+
+
+def _kind(settings: Settings) -> Kind:
+    return "postgresql" if settings.database_url.get_secret_value() else "sqlite"
+
+
+def _copy(settings: Settings, target: Path) -> None:
+    if _kind(settings) == "sqlite":
+        copy_sqlite(settings.data_dir / DATABASE["sqlite"], target)
+    else:
+        _postgres(settings, ["pg_dump", "--format=custom", f"--file={target}"])
+
+
+def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
+    if manifest.kind != _kind(settings):
+        raise SettingsError(f"{file} is of {manifest.kind}, and the settings name {_kind(settings)}.")
+    if manifest.revision and not schema.is_known_revision(manifest.revision):
+        raise SettingsError(f"{file} was made by release {manifest.version}, which is newer; install that one first.")
+
+
+def _revision(settings: Settings) -> str:
+    database = open_database(settings)
+    try:
+        return schema.current(database)
+    finally:
+        database.close()
+
+
+def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
+    check_sqlite(fresh)
+    present = data_dir / DATABASE["sqlite"]
+    if present.exists():
+        if not force:
+            raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
+        # Copy it, so that the write-ahead log is included.
+        kept = present.with_name(present.name + BEFORE)
+        kept.unlink(missing_ok=True)
+        copy_sqlite(present, kept)
+    for suffix in ("-wal", "-shm"):
+        present.with_name(present.name + suffix).unlink(missing_ok=True)
+    fresh.replace(present)
+
+
+def _restore_postgres(settings: Settings, dump: Path, *, force: bool) -> None:
+    if _revision(settings) and not force:
+        raise SettingsError(
+            "The database has tables already; --force replaces them and everything else that its user owns there."
+        )
+    script = dump.with_name("postgresql.sql")
+    _postgres(settings, ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)])
+    whole = ["--no-psqlrc", "--quiet", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
+    _postgres(settings, ["psql", *whole, f"--command={DROP_ALL}", f"--file={script}"])
+
+
+def _restore_data(data_dir: Path, tree: Path) -> None:
+    for file in sorted(path for path in tree.rglob("*") if path.is_file()):
+        target = data_dir / file.relative_to(tree)
+        target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        file.replace(target)
+
+
+def _postgres(settings: Settings, argv: list[str]) -> None:
+    environ = postgres_environ(settings.database_url.get_secret_value())
+    done = run(argv, timeout=DEADLINE, env={**os.environ, **environ})
+    if done.exit_code != 0:
+        stderr = done.stderr.decode(errors="replace").strip()[-1000:]
+        raise MachineError(f"{argv[0]} failed{' (time is over)' if done.timed_out else ''}: {stderr}")

@@ -1,0 +1,53 @@
+"""``nanny-ops db``: upgrade, back up and restore the database."""
+
+import os
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from nanny_ops.cli.operator.server import backup as copies
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.db import schema
+from nanny_ops.control.settings_loader import load
+from nanny_ops.protocol.clock import now
+
+app = Noun("Upgrade, back up and restore its database.")
+
+
+@app.callback()
+def database() -> None:
+    """Manage the control plane's database."""
+
+
+@app.command("upgrade")
+def upgrade() -> None:
+    """Migrate the database to this release; safe to repeat."""
+    opened = open_database(load(os.environ, {}))
+    try:
+        before = schema.current(opened)
+        prepare(opened)
+        after = schema.current(opened)
+    finally:
+        opened.close()
+    typer.echo(
+        f"The database is at revision {after}." if before == after else f"Upgraded from {before or 'empty'} to {after}."
+    )
+
+
+@app.command("backup")
+def backup() -> None:
+    """Back up all data to backup_dir and delete old backups; the control plane may keep running."""
+    created, gone = copies.make(load(os.environ, {}), now())
+    typer.echo(f"{created} ({created.stat().st_size} bytes)" + (f"; {len(gone)} old ones deleted" if gone else ""))
+
+
+@app.command("restore")
+def restore(
+    file: Annotated[Path, typer.Argument(help="A backup that 'db backup' has written.")],
+    force: Annotated[bool, typer.Option("--force", help="Replace existing data.")] = False,
+) -> None:
+    """Restore database, keys and outputs from a backup; stop the control plane first."""
+    restored = copies.restore(load(os.environ, {}), file, force=force)
+    typer.echo(f"Restored the backup made on {restored.made_at} by release {restored.version}.")

@@ -1,0 +1,235 @@
+"""Shared by all commands of ``nanny-ops``: short help, ``--wide`` beside ``--json``, hints for empty lists."""
+
+import copy
+import re
+from collections.abc import Callable, Iterable
+from functools import cache
+from typing import Any
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+
+from nanny_ops.cli.operator.support import repetition
+from nanny_ops.cli.operator.support.duration import Duration
+from nanny_ops.cli.operator.support.fast_types import with_fast_types
+from nanny_ops.cli.terminal import layout
+from nanny_ops.cli.terminal.table import VIEW, View
+
+#: Lines of a default terminal; groups of options that do not fit are listed by name only.
+SCREEN = 24
+WIDE, HELP_ALL = "--wide", "--help-all"
+#: Options that choose how rows are shown, not which.
+DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
+#: Flags that widen a list, by their names on the command line.
+WIDENING_OPTIONS = frozenset({"--all", "--gone"})
+#: What a list contains, if that is not the plural of its noun.
+PLURALS = {
+    "nanny-ops audit list": "entries",
+    "nanny-ops chat list": "conversations",
+    "nanny-ops event list": "events",
+    "nanny-ops node patch list": "maintenances",
+    "nanny-ops patch list": "patch orders",
+    "nanny-ops patch batch list": "batches",
+    "nanny-ops schedule runs": "runs",
+    "nanny-ops play list": "reports of plays",
+    "nanny-ops playbook runs": "runs",
+    "nanny-ops script list": "scripts",
+    "nanny-ops supply list": "supply options",
+    "nanny-ops task list": "failed tasks",
+    "nanny-ops team members": "members",
+    "nanny-ops pending list": "hosts or guests",
+    "nanny-ops upkeep list": "hosts or guests",
+}
+
+
+class Noun(typer.Typer):
+    """The commands of a noun."""
+
+    def __init__(self, help: str = "", **given: Any) -> None:  # noqa: A002  typer's name
+        """Initialize with the help text of the noun."""
+        super().__init__(
+            help=help or None, **{"cls": NounGroup, "no_args_is_help": True, "add_completion": False, **given}
+        )
+
+    def command(self, name: str | None = None, **given: Any) -> Callable[[Any], Any]:
+        """Register a function as a command."""
+        return super().command(name, **{"cls": NounCommand, **given})
+
+
+class NounGroup(TyperGroup):
+    """Several commands: each with one line of help."""
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        """Return all options."""
+        return with_fast_types(super().get_params(ctx))
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the options before the command; none loses a value."""
+        repetition.check_options(self, ctx, args)
+        return super().parse_args(ctx, args)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Write the help in plain text."""
+        self.format_usage(ctx, formatter)
+        self.format_help_text(ctx, formatter)
+        self.format_commands(ctx, formatter)
+        _write_section(self.get_params(ctx), ctx, formatter, "Options")
+
+
+class NounCommand(TyperCommand):
+    """One command."""
+
+    def __init__(self, name: str | None, *, params: list[Any] | None = None, **given: Any) -> None:
+        """Initialize from typer's parameters, and add the common options."""
+        params = list(params or [])
+        if shown := next((param for param in params if "--json" in param.opts), None):
+            text = "Show every column, one line per row."
+            params.insert(params.index(shown), _flag(shown, WIDE, text, _remember))
+        super().__init__(name, params=params, **given)
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        """Return all options, plus one for the full help if the command has groups of options."""
+        params = super().get_params(ctx)
+        if any(getattr(param, "rich_help_panel", None) for param in self.params):
+            params.append(_flag(params[-1], HELP_ALL, "", self._print_full_help))
+        return with_fast_types(params)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the command line; no option loses a value."""
+        repetition.check_options(self, ctx, args)
+        return super().parse_args(ctx, args)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Write the help in plain text: common options first, then groups, as far as they fit a screen."""
+        self.format_usage(ctx, formatter)
+        self.format_help_text(ctx, formatter)
+        groups = _groups(self.get_params(ctx))
+        others = {title: options for title, options in groups.items() if title not in {"Arguments", "Options"}}
+        # From the longest form to the shortest, in which only the usage names the arguments.
+        forms = [(["Arguments", "Options", *others], {}), (["Arguments", "Options"], others), (["Options"], others)]
+        for titles, named in forms:
+            page = copy.deepcopy(formatter)
+            for title in titles:
+                _write_section(groups.get(title, []), ctx, page, title)
+            if named:
+                _write_names(named, page)
+            if not others or ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN:
+                break
+        formatter.buffer = page.buffer
+
+    def invoke(self, ctx: Any) -> Any:
+        """Run the command, and make its options available to its tables."""
+        names = cache(_names)
+        view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: empty_message(ctx))
+        token = VIEW.set(view)
+        try:
+            return super().invoke(ctx)
+        finally:
+            VIEW.reset(token)
+
+    def _print_full_help(self, ctx: Any, _param: Any, value: bool) -> None:
+        if value and not ctx.resilient_parsing:
+            ctx.meta[HELP_ALL] = True
+            typer.echo(ctx.get_help())
+            ctx.exit()
+
+
+def empty_message(ctx: Any) -> str:
+    """Return the message for an empty list: the filters in use, and how to widen the search."""
+    from nanny_ops.cli.operator.support import credential  # help needs no client
+
+    path = ctx.command_path
+    plural = PLURALS.get(path) or f"{path.split()[-2].replace('-', ' ')}s"
+    chosen = [
+        param for param in ctx.command.params if param.param_type_name == "option" and param.name not in DISPLAY_OPTIONS
+    ]
+    typed = [parameter for parameter in chosen if _is_typed(ctx, parameter.name)]
+    filters = " ".join(_typed(parameter, ctx.params.get(parameter.name)) for parameter in typed)
+    sentences = [f"No {plural} found{' with ' + filters if filters else ''}."]
+    if typed:
+        sentences.append("Without it there may be some." if len(typed) == 1 else "Leave out one of these to see more.")
+    widen = [parameter for parameter in chosen if parameter not in typed and WIDENING_OPTIONS & set(parameter.opts)]
+    sentences += [f"Try {parameter.opts[0]}: {parameter.help[0].lower()}{parameter.help[1:]}" for parameter in widen]
+    if team := credential.team():
+        sentences.append(f"Only the team {VIEW.get().named(team)} was asked.")
+    return " ".join(sentences)
+
+
+def _names() -> Callable[[str], str]:
+    from nanny_ops.cli.operator.support import (
+        credential,
+        name_lookup,  # help needs no client
+    )
+
+    return name_lookup.Names(credential.connect)
+
+
+def _is_typed(ctx: Any, name: str) -> bool:
+    source = ctx.get_parameter_source(name)
+    return source is not None and source.name == "COMMANDLINE"
+
+
+def _typed(option: Any, value: Any) -> str:
+    values = value if isinstance(value, list | tuple) else [value]
+    if isinstance(parser := option.type_descriptor.parameter_info.parser, Duration):
+        values = [parser.write(value)]
+    return option.opts[0] if option.is_flag else " ".join(f"{option.opts[0]} {item}" for item in values)
+
+
+def _flag(like: Any, name: str, text: str, callback: Callable[..., None]) -> Any:
+    """Return a flag modelled on one that typer has built; it is not passed to the command's function."""
+    clone = copy.copy(like)
+    clone.name, clone.opts, clone.help = name.strip("-").replace("-", "_"), [name], text
+    clone.callback, clone.expose_value, clone.rich_help_panel = callback, False, None
+    return clone
+
+
+def _remember(ctx: Any, _param: Any, value: bool) -> None:
+    ctx.meta[WIDE] = value
+
+
+def _groups(params: list[Any]) -> dict[str, list[Any]]:
+    """Return arguments, common options and the others, grouped by heading."""
+    if HELP_ALL in params[-1].opts:  # its line mentions --help, too
+        params = [param for param in params if "--help" not in param.opts]
+    found: dict[str, list[Any]] = {}
+    for param in params:
+        usual = "Arguments" if param.param_type_name == "argument" else "Options"
+        found.setdefault(getattr(param, "rich_help_panel", None) or usual, []).append(param)
+    return found
+
+
+def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
+    rows = [entry(param, ctx) for param in params if not param.hidden]
+    if rows:
+        with formatter.section(title):
+            formatter.write_dl(rows, col_max=26)
+
+
+def _write_names(groups: dict[str, list[Any]], formatter: Any) -> None:
+    """Write the names of options, a paragraph for each group."""
+    formatter.write_paragraph()
+    width = max(map(len, groups)) + 3
+    for title, options in groups.items():
+        names = layout.fold(" ".join(option.opts[0] for option in options), formatter.width - width)
+        heads = [f"{title}:", *[""] * (len(names) - 1)]
+        formatter.write("".join(f"{head:{width}}{line}\n" for head, line in zip(heads, names, strict=True)))
+
+
+def entry(param: Any, ctx: Any) -> tuple[str, str]:
+    """Return a parameter's syntax and its help text."""
+    _, text = param.get_help_record(ctx)
+    text = re.sub(r"; x>=\d+| *\[x>=\d+\]", "", re.sub(r"([\d.]+)<=x<=([\d.]+)", r"\1 to \2", text))
+    if isinstance(parser := param.type_descriptor.parameter_info.parser, Duration):
+        text = re.sub(r"(?<=\[default: )[\d.]+", lambda number: parser.write(float(number[0])), text)
+    if param.param_type_name == "argument":
+        return param.display_name_raw.strip("[]").upper(), text
+    names = " / ".join(filter(None, (", ".join(param.opts), ", ".join(param.secondary_opts))))
+    if HELP_ALL in param.opts:
+        return f"--help, {HELP_ALL}", "Show this message, or the options of all groups."
+    return names if param.is_flag else f"{names} {param.metavar or _value(param)}", text
+
+
+def _value(option: Any) -> str:
+    kind = option.type_descriptor.annotation
+    return "N" if kind in {int, float} else "FILE" if "Path" in str(kind) else "TEXT"

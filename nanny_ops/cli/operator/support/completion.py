@@ -1,0 +1,185 @@
+"""Shell completion of names and ids, which are fetched from the control plane.
+
+The user waits at the prompt, so completions come within a second or not at all, and errors are never shown.
+"""
+
+import contextlib
+import os
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from nanny_ops.cli.operator.support import shell
+from nanny_ops.errors import NannyError
+
+#: Timeout in seconds, and maximum number of rows.
+DEADLINE, MAX_CANDIDATES = 1.0, 1000
+
+
+@dataclass(frozen=True)
+class Source:
+    """A source of completions: an API path, the keys that a command accepts, and the keys that describe them."""
+
+    path: str
+    names: tuple[str, ...]
+    about: tuple[str, ...] = ()
+    #: The API's filter for a prefix of a name or id.
+    narrowed_by: str = ""
+
+
+AGENT = Source("/api/agents", ("hostname", "agent_id"), ("status", "version"))
+GUEST = Source("/api/proxmox/guests", ("name", "vmid"), ("vmid", "name", "kind", "node", "status"))
+VMID = Source("/api/proxmox/guests", ("vmid",), ("name", "kind", "node", "status"))
+GUEST_NAME = Source("/api/proxmox/guests", ("name",), ("vmid", "kind", "node"), "name")
+NODE = Source("/api/proxmox/nodes", ("name",), ("cluster_name", "status"))
+CLUSTER = Source("/api/proxmox/clusters", ("cluster_name",), ("status",))
+STORAGE = Source("/api/proxmox/storages", ("name",), ("kind", "node"))
+ORDER = Source("/api/orders", ("id",), ("kind", "target", "outcome", "status", "created_at"), "id")
+PATCH = Source("/api/patches", ("id",), ("mode", "target", "outcome", "status", "created_at"), "id")
+BATCH = Source("/api/patch-batches", ("id",), ("state", "created_at"))
+REBOOT = Source("/api/reboots", ("id",), ("target", "outcome", "status", "created_at"), "id")
+UPDATE = Source("/api/updates", ("id",), ("version", "outcome", "status", "created_at"), "id")
+RELEASE = Source("/api/releases", ("id",), ("version", "created_at"))
+SCRIPT = Source("/api/scripts", ("id",), ("name", "created_at"))
+PLAYBOOK = Source("/api/playbooks", ("name",), ("description",))
+RUN = Source("/api/playbook-runs", ("id",), ("playbook", "status", "created_at"))
+TEAM = Source("/api/teams", ("name",))
+USER = Source("/api/users", ("email",), ("name",))
+#: What an option takes, whatever command it belongs to.
+OPTIONS: Mapping[str, Source] = {
+    "--agent": AGENT,
+    "--guest": GUEST,
+    **dict.fromkeys(("--vmid", "--exclude-vmid"), VMID),
+    "--exclude-name": GUEST_NAME,
+    **dict.fromkeys(("--node", "--exclude-node"), NODE),
+    "--cluster": CLUSTER,
+    "--backup-storage": STORAGE,
+    "--as-shown": PATCH,
+    "--release": RELEASE,
+    "--script": SCRIPT,
+    "--playbook": PLAYBOOK,
+    **dict.fromkeys(("--team", "--to"), TEAM),
+    "--email": USER,
+}
+#: What an argument takes, by its name, or by its noun and name where several nouns have one of that name.
+ARGUMENTS: Mapping[str, Source] = {
+    **dict.fromkeys(("agent", "agents", "host"), AGENT),
+    "guest name": GUEST,
+    "node name": NODE,
+    "cluster name": CLUSTER,
+    "storage name": STORAGE,
+    "task name": Source("/api/proxmox/tasks", ("id",), ("kind", "about", "node", "started_at")),
+    "order order": ORDER,
+    "patch order": PATCH,
+    "batch": BATCH,
+    "reboot order": REBOOT,
+    "update order": UPDATE,
+    "release_id": RELEASE,
+    "script_id": SCRIPT,
+    "playbook name": PLAYBOOK,
+    "run_id": RUN,
+    "play report": Source("/api/play-reports", ("id",), ("playbook", "outcome", "started_at")),
+    "exception": Source("/api/package-exceptions", ("id",), ("package", "reason")),
+    "snapshot": Source("/api/snapshots", ("id",), ("name", "guest", "made_at")),
+    "token token_id": Source("/api/tokens", ("id",), ("name", "condition")),
+    "enrollment-token token_id": Source("/api/enrollment-tokens", ("id",), ("name", "condition")),
+    "key": Source("/api/signing-keys", ("name",), ("origin",)),
+    "team": TEAM,
+}
+
+
+def is_requested() -> bool:
+    """Return whether the shell has requested completions."""
+    return shell.COMPLETE_VARIABLE in os.environ
+
+
+def answer(command: Any, line: str) -> str:
+    """Return the completions in the format of the calling shell; empty if there are none."""
+    from typer._click.shell_completion import split_arg_string
+    from typer._completion_classes import BashComplete
+
+    words = split_arg_string(line)[1:]
+    incomplete = words.pop() if words and not line[-1:].isspace() else ""
+    with contextlib.suppress(NannyError):
+        found = BashComplete(command, {}, shell.PROGRAM, shell.COMPLETE_VARIABLE).get_completions(words, incomplete)
+        return shell.written(found, os.environ[shell.COMPLETE_VARIABLE], incomplete)
+    return ""
+
+
+def items(options: Mapping[str, str], incomplete: str) -> list[Any]:
+    """Return the values with this prefix, each with a short description."""
+    from typer._click.shell_completion import CompletionItem
+
+    return [CompletionItem(value, help=about) for value, about in options.items() if value.startswith(incomplete)]
+
+
+@dataclass(frozen=True)
+class File:
+    """Marks a parameter that takes file names, which the shell completes itself."""
+
+    type: str = "file"
+
+
+class Values:
+    """Completes the value of one parameter."""
+
+    def __init__(self, param: Any) -> None:
+        """Initialize with the parameter, which provides its choices and files."""
+        self._param, self._own = param, param.shell_complete
+
+    def __call__(self, ctx: Any, incomplete: str) -> list[Any]:
+        """Return the possible values, each with a short description."""
+        source = source_of(self._param, ctx.command_path.split()[1:])
+        if source is not None:
+            return items(ask(source, incomplete), incomplete)
+        if self._param.type_descriptor.is_path:
+            return [File()]
+        return list(self._own(ctx, incomplete))
+
+
+def source_of(param: Any, words: list[str]) -> Source | None:
+    """Return where the values of a parameter come from; ``words`` are those of its command."""
+    if param.param_type_name == "argument":
+        noun = words[0] if words else ""
+        return ARGUMENTS.get(f"{noun} {param.name}") or ARGUMENTS.get(param.name)
+    return next((OPTIONS[name] for name in param.opts if name in OPTIONS), None)
+
+
+def ask(source: Source, incomplete: str) -> dict[str, str]:
+    """Return the distinct values with this prefix; none if the control plane does not answer in time."""
+    found: list[dict[str, Any]] = []
+    thread = threading.Thread(target=_fetch, args=(source, incomplete, found), daemon=True)
+    thread.start()
+    thread.join(DEADLINE)
+    return values(source, list(found), incomplete)
+
+
+def values(source: Source, rows: list[dict[str, Any]], incomplete: str) -> dict[str, str]:
+    """Return each value with this prefix, with a short description.
+
+    For each object the first of its keys that matches is used.
+    """
+    options: dict[str, str] = {}
+    for name in source.names:
+        for row in rows:
+            value = str(row.get(name) or "")
+            if value.startswith(incomplete) and value.isprintable():
+                about = (str(row.get(key) or "") for key in source.about if key != name)
+                options.setdefault(value, " ".join(word for word in about if word))
+        if options:
+            break
+    return options
+
+
+def _fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None:
+    from nanny_ops.cli.operator.support.credential import connect
+    from nanny_ops.machine.light_httpx import httpx
+
+    narrowed = {source.narrowed_by: incomplete} if source.narrowed_by else {}
+    with (
+        contextlib.suppress(NannyError, httpx.HTTPError, OSError, ValueError, KeyError, TypeError),
+        connect() as client,
+    ):
+        for row in client.rows(source.path, MAX_CANDIDATES, **narrowed):
+            found.append(row)  # noqa: PERF402  what has arrived by the deadline is shown

@@ -1,0 +1,121 @@
+"""The session of ``nanny-ops login``: its file, and the renewal of its token by one program at a time."""
+
+import base64
+import contextlib
+import json
+import time
+from collections.abc import Callable, Generator
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from nanny_ops.cli.operator.support import private_file
+from nanny_ops.client.response import decode_object
+from nanny_ops.errors import SettingsError
+from nanny_ops.machine.light_httpx import httpx
+
+#: The route that exchanges a refresh token for new tokens.
+PATH = "/api/auth/refresh"
+#: Seconds before its expiry in which a token is renewed: a request with a large body cannot be sent twice.
+RENEWAL_MARGIN = 60.0
+Flow = Generator[httpx.Request, httpx.Response, None]
+
+
+@dataclass(frozen=True)
+class Credential:
+    """A control plane, and the token of a person there."""
+
+    url: str
+    token: str
+    #: The one team that requests are for, by name or id; empty for all of the user's teams.
+    team: str = ""
+    #: Renews the token; empty for a token that does not belong to a session.
+    refresh_token: str = ""
+
+
+def write_login(path: Path, credential: Credential) -> None:
+    """Write the file atomically with mode 0600. Raises OSError."""
+    private_file.write(path, json.dumps(asdict(credential)))
+
+
+def read_login(path: Path) -> Credential | None:
+    """Return what is in the file, None if there is none. Raises SettingsError."""
+    try:
+        values = json.loads(path.read_text())
+        return Credential(
+            *(str(values[name]) for name in ("url", "token")),
+            *(str(values.get(name, "")) for name in ("team", "refresh_token")),
+        )
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise SettingsError(f"{path} cannot be read; run 'nanny-ops login' to replace it.") from error
+
+
+class Renewal(httpx.Auth):
+    """Signs requests with the token of a session; programs that share the session use each other's new tokens."""
+
+    def __init__(self, path: Path, credential: Credential, clock: Callable[[], float] = time.time) -> None:
+        """Initialize with the current content of the login file."""
+        self._path, self._credential, self._clock = path, credential, clock
+        self._expiry_checked = False
+
+    def sync_auth_flow(self, request: httpx.Request) -> Flow:
+        """Send a request with a valid token, and retry once with a new one if it is refused."""
+        renewed = self._is_old() and (yield from self._renew())
+        self._expiry_checked = True
+        request.headers["Authorization"] = f"Bearer {self._credential.token}"
+        response = yield request
+        repeatable = isinstance(request.stream, httpx.ByteStream)
+        if (
+            response.status_code == httpx.codes.UNAUTHORIZED
+            and repeatable
+            and not renewed
+            and (yield from self._renew())
+        ):
+            request.headers["Authorization"] = f"Bearer {self._credential.token}"
+            yield request
+
+    def _is_old(self) -> bool:
+        """Return whether the stored token is about to expire; checked once, since the two clocks may differ."""
+        return (
+            not self._expiry_checked
+            and float(claims(self._credential.token).get("exp", 0)) - self._clock() < RENEWAL_MARGIN
+        )
+
+    def _renew(self) -> Generator[httpx.Request, httpx.Response, bool]:
+        """Get another token; False if the session has ended, or the login file now holds another one."""
+        if not self._path.exists():  # signed out by another program
+            return False
+        with private_file.locked(self._path):
+            kept = read_login(self._path)
+            if kept is None or not _same(kept, self._credential):
+                return False
+            if kept.token != self._credential.token:
+                self._credential = kept
+                return True
+            body = {"refresh_token": kept.refresh_token}
+            response = yield httpx.Request("POST", kept.url.rstrip("/") + PATH, json=body)
+            response.read()
+            if not response.is_success:
+                return False
+            reported = decode_object(response, "access_token", "refresh_token")
+            self._credential = replace(kept, token=reported["access_token"], refresh_token=reported["refresh_token"])
+            with contextlib.suppress(OSError):  # a folder that cannot be written: the session continues anyway
+                write_login(self._path, self._credential)
+            return True
+
+
+def claims(token: str) -> dict[str, Any]:
+    """Return the claims of a signed token, unverified; empty for any other text."""
+    try:
+        middle = token.split(".")[1]
+        found = json.loads(base64.urlsafe_b64decode(middle + "=" * (-len(middle) % 4)))
+    except (IndexError, ValueError):
+        return {}
+    return found if isinstance(found, dict) else {}
+
+
+def _same(credential: Credential, other: Credential) -> bool:
+    """Return whether two credentials are of one session; an older control plane's tokens have none in common."""
+    return credential.url == other.url and claims(credential.token).get("jti") == claims(other.token).get("jti")

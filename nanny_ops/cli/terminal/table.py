@@ -1,0 +1,176 @@
+"""Lists on the terminal: a table for people, JSON for programs with every key and each instant as it was sent.
+
+On a terminal a table shows the main columns, wrapped between words; with ``--wide`` and in a pipe it has every column,
+and each row is one line.
+"""
+
+import json
+import os
+import re
+import shutil
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Annotated, Any
+
+import typer
+
+from nanny_ops.cli.terminal import layout
+from nanny_ops.cli.terminal.value_format import label, written
+from nanny_ops.cli.terminal.value_format import moment as moment
+from nanny_ops.cli.terminal.value_format import printable as printable
+from nanny_ops.protocol.clock import now, parse_stamp
+
+AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum number of rows.")]
+#: A column: a key, or a key and the function that formats its value.
+Plain = str | tuple[str, Callable[[Any], Any]]
+#: Seconds of each unit of an age, the largest first.
+UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
+#: A generated id, and the prefix of it that is shown.
+FULL_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
+#: Placeholder for an empty cell in a pipe, so that later columns keep their position.
+EMPTY_CELL = "-"
+
+
+@dataclass(frozen=True)
+class Extra:
+    """A column that only ``--wide`` and pipes have."""
+
+    column: Plain
+
+
+Column = Plain | Extra
+
+
+@dataclass(frozen=True)
+class View:
+    """The table options of the running command."""
+
+    wide: bool = False
+    #: Replaces the ids of machines in a text by their names.
+    named: Callable[[str], str] = str
+    #: Returns the message for an empty list, with how to widen the search.
+    empty: Callable[[], str] = lambda: "There is nothing."
+
+
+VIEW: ContextVar[View] = ContextVar("view", default=View())  # noqa: B039  it is frozen
+
+
+def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as_json: bool, title: str = "") -> None:
+    """Print rows; ``columns`` maps each heading to its column. JSON has every key.
+
+    The first column is never wrapped, since users copy it. If there are no rows, stderr says so.
+    """
+    if as_json:
+        print(json.dumps(list(rows), indent=2))
+        return
+    if not rows:
+        width = window() if sys.stderr.isatty() else sys.maxsize
+        print("\n".join(layout.fold(VIEW.get().empty(), width)), file=sys.stderr)
+        return
+    if title:
+        print(_bold(title))
+    all_columns = is_wide() or not is_window()
+    wanted = dict(columns) if all_columns else _visible_columns(columns, rows)
+    table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
+    if not all_columns:
+        table = [[shortened(cell) for cell in row] for row in table]
+        widths = layout.fit_widths(table, window())
+    else:
+        table = [[cell or EMPTY_CELL for cell in row] for row in table]
+        widths = layout.natural(table)
+    head, *body = (layout.lines(row, widths) for row in table)
+    print("\n".join([*map(_bold, head), *(line for row in body for line in row)]))
+
+
+def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
+    """Print one object, one non-empty field per line, wrapped on a terminal."""
+    if as_json:
+        print(json.dumps(dict(row), indent=2))
+        return
+    fields = {label(key): _named(key, written(value, key)) for key, value in row.items()}
+    fields = {key: text for key, text in fields.items() if text}
+    width = max(map(len, fields), default=0)
+    room = window() - width - len(layout.GAP) if is_window() else sys.maxsize
+    for key, text in fields.items():
+        first, *rest = (line for part in text.splitlines() for line in layout.fold(part, room))
+        print(
+            "\n".join([f"{key:{width}}{layout.GAP}{first}", *(" " * (width + len(layout.GAP)) + item for item in rest)])
+        )
+
+
+def is_wide() -> bool:
+    """Return whether all columns are wanted."""
+    return VIEW.get().wide
+
+
+def is_window() -> bool:
+    """Return whether the output goes to a terminal of limited width."""
+    return sys.stdout.isatty()
+
+
+def window() -> int:
+    """Return how many characters fit on a line of the terminal."""
+    return shutil.get_terminal_size().columns
+
+
+def shortened(text: str) -> str:
+    """Abbreviate ids; every command accepts the short form."""
+    return FULL_ID.sub(r"\1", text)
+
+
+def age(stamp: str | None, present: Callable[[], datetime] = now) -> str:
+    """Format a relative time: ``now``, ``2 min ago``, ``in 23 h``; None is nothing."""
+    if not stamp:
+        return ""
+    seconds = (present() - parse_stamp(stamp)).total_seconds()
+    for length, unit in UNITS:
+        if abs(seconds) >= length:
+            count = int(abs(seconds) // length)
+            return f"{count} {unit} ago" if seconds > 0 else f"in {count} {unit}"
+    return "now"
+
+
+def flag(value: Any) -> str:
+    """Format a Proxmox VE flag (0 or 1) as a word; a missing one is empty."""
+    return "" if value is None else "yes" if value else "no"
+
+
+def _plain(column: Column) -> tuple[str, Callable[[Any], Any]]:
+    definition = column.column if isinstance(column, Extra) else column
+    return (definition, lambda value: value) if isinstance(definition, str) else definition
+
+
+def _visible_columns(columns: Mapping[str, Column], rows: Sequence[Mapping[str, Any]]) -> dict[str, Column]:
+    """Drop extra columns and those that are empty in all rows; the first is always kept."""
+    first = next(iter(columns))
+    return {
+        heading: column
+        for heading, column in columns.items()
+        if heading == first
+        or (not isinstance(column, Extra) and any(_cell(row, heading, column) != "" for row in rows))
+    }
+
+
+def _cell(row: Mapping[str, Any], heading: str, column: Column) -> str:
+    key, write = _plain(column)
+    return " ".join(_named(heading, written(write(row.get(key)), key)).split())
+
+
+def _named(heading: str, text: str) -> str:
+    """Replace the ids of machines by names, except in columns that are meant to show an id."""
+    return text if heading == "id" else VIEW.get().named(text)
+
+
+def _bold(line: str) -> str:
+    plain = not is_window() or os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+    return line if plain else f"\x1b[1m{line}\x1b[0m"
+
+
+def warn(warnings: Iterable[str]) -> None:
+    """Print the warnings of an answer on stderr."""
+    for warning in warnings:
+        print(f"Warning: {printable(warning)}", file=sys.stderr)

@@ -1,0 +1,57 @@
+"""The audit log for admins, in pages or as a whole in JSON lines."""
+
+from datetime import datetime
+from typing import Annotated, Any
+
+from fastapi import Query
+from fastapi.responses import StreamingResponse
+
+from nanny_ops.control.accounts import audit as service
+from nanny_ops.control.accounts.store import audit_store as store
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.protocol.audit import AuditEntry
+from nanny_ops.protocol.clock import micros, parse_stamp
+
+router = Router(prefix="/api/audit", tags=["audit"])
+ADMINS: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin"}}
+LINES: dict[int | str, dict[str, Any]] = {
+    **ADMINS,
+    200: {"content": {"application/x-ndjson": {"schema": {"type": "string"}}}, "description": "One object per line"},
+}
+Word = Annotated[str, Query(max_length=128)]
+Instant = Annotated[str | None, Query(max_length=64, description="ISO 8601", examples=["2026-01-31T02:00:00Z"])]
+
+
+@router.get("", responses=ADMINS)
+async def list_audit_entries(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    action: Word = "",
+    actor: Word = "",
+    resource: Annotated[str, Query(max_length=128, alias="object")] = "",
+    since: Instant = None,
+    until: Instant = None,
+) -> Listed[AuditEntry]:
+    """List audit entries, newest first; all filters must match. Admins of a team see the entries of their team."""
+    filters = {"action": action, "actor": actor, "object": resource, "since": _micros(since), "until": _micros(until)}
+    wanted = service.visible_entries(person, **filters)
+    found, total = await control.database.read(lambda tx: store.page(tx, wanted, paging.limit, paging.offset))
+    return paging.of([service.to_response(row) for row in found], total)
+
+
+@router.get("/export", response_class=StreamingResponse, responses=LINES)
+async def export_audit_log(person: AsPerson, control: Control) -> StreamingResponse:
+    """Export all entries with their hashes, oldest first. Keep the export elsewhere to detect later manipulation."""
+    wanted = service.visible_entries(person)
+    headers = {"Cache-Control": "no-store"}
+    return StreamingResponse(
+        service.lines(control.database, wanted), headers=headers, media_type="application/x-ndjson"
+    )
+
+
+def _micros(text: str | None) -> int | None:
+    instant: datetime | None = parse_stamp(text) if text else None
+    return None if instant is None else micros(instant)

@@ -1,0 +1,103 @@
+"""Users and their roles for admins, and everybody's own account."""
+
+from typing import Annotated
+
+from fastapi import Form, Response
+
+from nanny_ops.control.accounts.api import account as api
+from nanny_ops.control.accounts.api.user import set_session_cookie
+from nanny_ops.control.accounts.users import MIN_PASSWORD_LENGTH, ROLES
+from nanny_ops.control.admin import left_behind
+from nanny_ops.control.admin.api import team as teams
+from nanny_ops.control.console.form_values import read_record
+from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.http.page import Paging
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.user import LeftBehind
+
+router = make_router()
+CHOICES = {"roles": ROLES, "shortest": MIN_PASSWORD_LENGTH}
+Text = Annotated[str, Form(max_length=1024)]
+
+
+@router.get("/users")
+async def show_users(visit: AsVisit, paging: Paging) -> Response:
+    """List the accounts that the person manages."""
+    users = await api.list_users(visit.person, visit.control, paging)
+    left = await visit.control.database.read(lambda tx: left_behind.find(tx, visit.person, visit.now))
+    emails = {user.id: user.email for user in users.items}
+    return visit.render("account_list.html", users=users, left_behind=left, emails=emails, **CHOICES)
+
+
+@router.post("/users")
+async def add_user(visit: AsVisit, team_id: Text = "") -> Response:
+    """Create an account in one team; the role admin without a team would mean the whole installation."""
+    team = visit.person.team_for("admin", named=team_id)
+    body = await read_record(visit, api.NewUser, "email", "name", "role", "password", team_id=team)
+    user = await api.create_user(body, visit.person, visit.control, Response())
+    return visit.redirect("/console/users", f"User {user.email} added.")
+
+
+@router.get("/users/{user_id}")
+async def show_user(visit: AsVisit, user_id: str) -> Response:
+    """Show an account with its roles."""
+    if user_id == visit.person.id:
+        return visit.redirect("/console/account")
+    user = await api.get_user(user_id, visit.person, visit.control)
+    return visit.render(
+        "account.html", user=user, left_behind=user.left_behind, emails={user.id: user.email}, **CHOICES
+    )
+
+
+@router.post("/users/{user_id}")
+async def change_user(visit: AsVisit, user_id: str) -> Response:
+    """Change the name or a role, or disable or enable the account."""
+    body = await read_record(visit, api.UserUpdate, "name", "role", "team_id", "disabled")
+    user = await api.update_user(user_id, body, visit.person, visit.control)
+    return visit.back(f"User saved.{_hint(user.left_behind)}")
+
+
+@router.post("/users/{user_id}/leave")
+async def remove_from_team(visit: AsVisit, user_id: str, team_id: Text) -> Response:
+    """Take an account out of a team."""
+    member = await teams.remove_team_member(team_id, user_id, visit.person, visit.control)
+    return visit.back(f"Removed from the team.{_hint(member.left_behind)}")
+
+
+@router.post("/users/{user_id}/password")
+async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> Response:
+    """Set a password, which ends the account's sessions; this browser stays signed in."""
+    body = await read_record(visit, api.PasswordUpdate, "password", "current")
+    if repeated != body.password:
+        raise ValidationFailed("The two passwords differ; type both again.", field="repeated")
+    response = await api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
+    if not response.changed:
+        return visit.back("This is the password already; nothing was changed.")
+    if user_id != visit.person.id:
+        return visit.back("Password changed. The user's sessions have ended.")
+    set_session_cookie(visit.request, user_id, visit.control.clock())
+    return visit.redirect("/console/account?changed=true")  # a notice would be signed for the old session
+
+
+@router.post("/users/{user_id}/delete")
+async def remove_user(visit: AsVisit, user_id: str) -> Response:
+    """Delete an account."""
+    user = await api.delete_user(user_id, visit.person, visit.control)
+    return visit.redirect("/console/users", f"User {user.email} deleted.{_hint(user.left_behind)}")
+
+
+@router.post("/users/{user_id}/end-left-behind")
+async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
+    """Revoke the tokens and pause the schedules that an account has left behind."""
+    await api.end_left_behind_of_user(user_id, visit.person, visit.control)
+    return visit.back("The tokens are revoked and the schedules paused.")
+
+
+@router.get("/account")
+async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
+    """Show the person's own account."""
+    return visit.render("account_own.html", changed=changed, **CHOICES)
+
+
+def _hint(left: list[LeftBehind]) -> str:
+    return " Tokens or schedules that this user made still work; see Left behind." if left else ""

@@ -1,0 +1,1 @@
+"""What has happened and what needs attention: the overview, the history of orders, and events."""

@@ -1,0 +1,92 @@
+"""What needs attention in a fleet, apart from the updates of guests, and recent activity."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.activity import order_history
+from nanny_ops.control.activity import store as orders
+from nanny_ops.control.activity.order_history import NamedOrder
+from nanny_ops.control.activity.store import STOPPED
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import fleet
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet.patch_status import Assessment
+from nanny_ops.control.fleet.store.storage_store import StorageFilter
+from nanny_ops.control.fleet.store.task_store import TaskFilter
+from nanny_ops.control.orders import breaker
+from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.patching.store import unprotected_store as unprotected
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.agent import Agent
+from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.rollout import Rollout
+from nanny_ops.protocol.schedule import Schedule
+
+#: How long a failure needs attention: one from Friday night is still shown on Monday.
+FAILURES_FOR = timedelta(days=3)
+#: Examples of each kind.
+MAX_SHOWN = 5
+#: Schedules that are read.
+MAX_SCHEDULES = 200
+
+
+@dataclass(frozen=True)
+class Overview:
+    """The state of a person's teams; ``hosts`` by the id of their agent, ``last_day`` counts orders by status."""
+
+    clusters: list[dict[str, Any]]
+    nodes: list[dict[str, Any]]
+    full_storages: list[dict[str, Any]]
+    failed_tasks: list[dict[str, Any]]
+    agents: list[Agent]
+    hosts: dict[str, Assessment]
+    rollouts: list[Rollout]
+    maintenances: list[NamedOrder]
+    schedules: list[Schedule]
+    failures: list[NamedOrder]
+    failure_count: int
+    recent: list[NamedOrder]
+    last_day: dict[str, int]
+    #: Recent patches without the protection that was asked for, and the warnings of policies by the id of their agent.
+    unprotected: list[NamedOrder]
+    policy_warnings: dict[str, str]
+
+
+def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
+    """Return the overview."""
+    active = [agent for agent in agents.page(tx, person.teams, upkeep.MAX_ROWS, 0)[0] if agent.status != "revoked"]
+    doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
+    resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
+    failures, count = orders.standing_failures(tx, order_history.visible(person), micros(now - FAILURES_FOR), MAX_SHOWN)
+    last_day = order_history.visible(person, since=micros(now - timedelta(days=1)))
+    maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
+    tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
+    schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
+    bare = unprotected.recent(tx, person.teams, micros(now - FAILURES_FOR), MAX_SHOWN + 1)
+    return Overview(
+        clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
+        nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
+        full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
+        failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
+        agents=[
+            agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id))
+            for row in active
+        ],
+        hosts=upkeep.assess(tx, active, (), (), now),
+        rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
+        maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
+        schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
+        failures=order_history.with_names(tx, failures),
+        failure_count=count,
+        recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
+        last_day=orders.count_by_status(tx, last_day),
+        unprotected=order_history.with_names(tx, bare),
+        policy_warnings=policies.warnings(tx, person.teams),
+    )

@@ -1,0 +1,94 @@
+"""Orders over time: those of a target, unresolved failures, and counts."""
+
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Literal
+
+from sqlalchemy import ColumnElement, func, select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.db.transaction import total_of
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.protocol.operation import OPEN, Status
+
+State = Literal["", "open", "failed", "completed"]
+STATUSES = {"open": OPEN, "failed": {Status.FAILED, Status.EXPIRED}, "completed": {Status.COMPLETED}}
+#: States in which a rollout or maintenance waits for a person; the status of its order does not show them.
+STOPPED = ("halted", "awaiting_approval", "paused")
+_STATE = func.coalesce(rollouts.c.state, operations.c.result["state"].as_string())
+_STOPPED = (
+    select(operations.c.id, operations.c.status, _STATE.label("state"))
+    .outerjoin(rollouts, rollouts.c.operation_id == operations.c.id)
+    .where(operations.c.status.in_(OPEN), operations.c.kind.in_(("rollout", "maintenance")), _STATE.in_(STOPPED))
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Filter:
+    """Filter for orders; ``agents`` are those that may have worked on ``target``."""
+
+    teams: Collection[str]
+    kinds: Collection[str]
+    state: State = ""
+    target: str = ""
+    agents: Collection[str] = ()
+    not_by: str = ""
+    since: int = 0
+
+    def where(self) -> ColumnElement[bool]:
+        """Return the condition."""
+        found = operations.c.team_id.in_(self.teams) & operations.c.kind.in_(self.kinds)
+        if self.state:
+            found &= operations.c.status.in_(STATUSES[self.state])
+        if self.target:
+            found &= (operations.c.target == self.target) & operations.c.agent_id.in_(self.agents)
+        if self.not_by:
+            found &= operations.c.created_by != self.not_by
+        return found & (operations.c.created_at >= self.since) if self.since else found
+
+
+def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[Operation], int]:
+    """Return a page, newest first, and how many there are."""
+    # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
+    created = operations.c.created_at + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
+    newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
+    found = [Operation(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
+    return found, total_of(tx, operations, wanted.where(), len(found), limit, offset)
+
+
+def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[list[Operation], int]:
+    """Return the newest orders that failed since an instant and were not repeated with success, and their number."""
+    later = operations.alias()
+    same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
+    same += [
+        later.c.request[name].as_string().is_not_distinct_from(operations.c.request[name].as_string())
+        for name in ("mode", "unit")
+    ]
+    succeeded = (later.c.status == Status.COMPLETED) & (later.c.created_at > operations.c.created_at)
+    repeated = select(later.c.id).where(*same, succeeded).exists()
+    failed = select(operations.c.id).where(
+        operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
+    )
+    chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated
+    rows = tx.connection.execute(
+        select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
+    )
+    found = [Operation(**row._mapping) for row in rows]
+    return found, total_of(tx, operations, chosen, len(found), limit, 0)
+
+
+def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:
+    """Return how many orders have each status; those that wait for a person count by their state instead."""
+    query = select(operations.c.status, func.count()).where(wanted.where()).group_by(operations.c.status)
+    counts = Counter({row[0]: row[1] for row in tx.connection.execute(query)})
+    for row in tx.connection.execute(_STOPPED.where(wanted.where())):
+        counts.update({row.status: -1, row.state: 1})
+    return dict(+counts)
+
+
+def stopped_states(tx: Tx, ids: Collection[str]) -> dict[str, str]:
+    """Return the states of those of these orders that wait for a person."""
+    return {row.id: row.state for row in tx.connection.execute(_STOPPED.where(operations.c.id.in_(ids)))} if ids else {}

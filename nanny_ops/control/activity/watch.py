@@ -1,0 +1,168 @@
+"""Following an order or a batch: one reader of the event log for both."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from os import SEEK_END
+from typing import Any, BinaryIO, Literal
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store.event_store import PIECE, OrderEvent
+from nanny_ops.control.orders import output
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.output_store import STREAMS, Outputs, Stream, read_text
+from nanny_ops.control.patching import batches
+from nanny_ops.control.patching.store import batch_store as store
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.operation import ENDED, OPEN, AnyKind
+from nanny_ops.protocol.realtime import RecordEvent
+from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP, WatchEnd, WatchOutput, WatchStatus, WatchStep
+
+#: What can be followed; an ``order`` is one of any kind.
+Noun = AnyKind | Literal["order", "batch"]
+#: Events read at once.
+PAGE = 200
+#: The position after the last event: a reader at it has read everything. JavaScript's largest safe integer.
+PAST_END = 2**53 - 1
+
+
+@dataclass(frozen=True)
+class Message:
+    """One event as followers get it; ``position`` is where to resume."""
+
+    position: int
+    name: str
+    record: WatchStatus | WatchStep | WatchOutput | WatchEnd | RecordEvent
+
+
+@dataclass(frozen=True)
+class Page:
+    """Events after a position, with the orders that they are about; ``readable`` if their output may be read."""
+
+    readable: bool
+    events: Sequence[OrderEvent]
+    orders: Mapping[str, Operation]
+    #: Counts of orders by outcome, once nothing more will happen.
+    summary: dict[str, int] | None
+
+
+def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datetime) -> Page:
+    """Return the events after a position. Raises NotFound."""
+    if noun == "batch":
+        batch = batches.visible(tx, person, key)
+        found = events.of_batch(tx, key, position, PAGE)
+        orders = operations.get_many(tx, {event.order_id for event in found})
+        summary = _batch_summary(tx, key, now) if len(found) < PAGE else None
+        return Page(_may_read(tx, person, batch, found, now), found, orders, summary)
+    order = operations.get_many(tx, [key]).get(key)
+    if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
+        raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
+    # Released clients of a run's own stream expect no events about its status.
+    found = events.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
+    summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
+    return Page(_may_read(tx, person, order, found, now), found, {key: order}, summary)
+
+
+class Reader:
+    """Reads the events of one order or batch from a position; it keeps only the position."""
+
+    def __init__(
+        self, database: Database, outputs: Outputs, clock: Callable[[], datetime], noun: Noun, key: str, position: int
+    ) -> None:
+        """Resume after ``position``; 0 is the beginning."""
+        self._database, self._outputs, self._clock = database, outputs, clock
+        self._noun, self._key, self.position = noun, key, position
+
+    async def read(self, person: Person) -> AsyncGenerator[Message, None]:
+        """Yield the events since the last call; the very last message is ``end``. Raises NotFound."""
+        more = True
+        while more:
+            page = await self._database.read(
+                lambda tx: read(tx, person, self._noun, self._key, self.position, self._clock())
+            )
+            for event in page.events:
+                async for message in self._messages(page, event):
+                    yield message
+                self.position = event.seq
+            if page.summary is not None:
+                self.position = PAST_END
+                yield Message(PAST_END, END, WatchEnd(id=self._key, summary=page.summary))
+                return
+            more = len(page.events) == PAGE
+
+    async def _messages(self, page: Page, event: OrderEvent) -> AsyncGenerator[Message, None]:
+        if event.type in STREAMS:
+            if page.readable:
+                async for message in self._output(page.orders[event.order_id], event.type, event):
+                    yield message
+        elif event.type in {STATUS, STEP, "playbook"}:  # transcripts and conversations have readers of their own
+            shown = event if page.readable else replace(event, data=output.without_message(event.data))
+            name, record = to_record(shown, page.orders.get(event.order_id))
+            yield Message(event.seq, name, record)
+
+    async def _output(self, order: Operation, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
+        """Yield a part of an output; if it takes several messages, only the last one moves the position."""
+        file = await self._open(order, stream)
+        if file is None:  # dropped because of its age
+            return
+        with file:
+            begin, size = event.data["offset"], event.data["size"]
+            end = await asyncio.to_thread(file.seek, 0, SEEK_END)
+            end = end if size is None else min(end, begin + size)
+            while begin < end:
+                offset, text = await asyncio.to_thread(read_text, file, begin, min(PIECE, end - begin))
+                begin += PIECE
+                position = event.seq if begin >= end else self.position
+                decoded = text.decode("utf-8", "replace")
+                yield Message(
+                    position, OUTPUT, WatchOutput(operation_id=order.id, stream=stream, offset=offset, text=decoded)
+                )
+
+    async def _open(self, order: Operation, stream: Stream) -> BinaryIO | None:
+        """Open an output; that of the result, if one has arrived since the order was read."""
+        file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(order), stream)
+        if file is None and order.result is None:
+            known = await self._database.read(lambda tx: operations.get_many(tx, [order.id]))
+            if order.id in known:
+                file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(known[order.id]), stream)
+        return file
+
+
+def to_record(event: OrderEvent, order: Operation | None) -> tuple[str, WatchStatus | WatchStep | RecordEvent]:
+    """Return an event's name and its record on the wire."""
+    if event.type == "playbook" or order is None:
+        return RECORD, RecordEvent(action="create", record={"run_id": event.order_id, **event.data})
+    if event.type == STEP:
+        return STEP, WatchStep(operation_id=order.id, **event.data)
+    about: dict[str, Any] = {"kind": order.kind, "agent_id": order.agent_id, "target": order.target}
+    return STATUS, WatchStatus(operation_id=order.id, at=stamp_micros(event.at), **about, **event.data)
+
+
+def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
+    """Count orders by outcome, None while something may still happen."""
+    summary: dict[str, int] = {}
+    for status, outcome, number in store.summaries(tx, [key])[key]:
+        if status in OPEN:
+            return None
+        summary[outcome or status] = summary.get(outcome or status, 0) + number
+    return None if store.holds_targets(tx, key, micros(now)) else summary
+
+
+def _is_final(order: Operation, now: datetime) -> bool:
+    """Return whether an order is final: it has ended, and no job is known to be running on its target."""
+    return order.status in ENDED and (order.held_until or 0) <= micros(now)
+
+
+def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[OrderEvent], now: datetime) -> bool:
+    """Return whether these events have output that the person may read."""
+    has_output = any(event.type in STREAMS or output.has_message(event.data) for event in found)
+    return has_output and output.admit(tx, person, source, "live", now)
+
+
+def _receipt(order: Operation) -> str | None:
+    return (order.result or {}).get("receipt")

@@ -1,0 +1,1 @@
+"""Running a control plane: teams, retention, backups, settings and health."""

@@ -1,0 +1,63 @@
+"""Settings that change at run time."""
+
+from typing import Annotated
+
+from fastapi import Form, Response
+
+from nanny_ops.control.admin import runtime_setting as service
+from nanny_ops.control.admin.api import config as api
+from nanny_ops.control.console.form_values import texts
+from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.llm import api as llm_cache
+
+router = make_router()
+LABELS = {
+    "survey_hours": "Check for updates every (hours)",
+    "patch_node_limit": "Patches at a time per node",
+    "patch_storage_limit": "Patches at a time per storage",
+    "patch_cluster_limit": "Patches at a time per cluster",
+    "snapshot_keep": "Snapshots to keep",
+    "snapshot_max_age_hours": "Keep snapshots for (hours)",
+    "snapshot_prune": "Remove expired snapshots",
+    "investigation_after_patch": "Investigate after a failed probe",
+    "investigation_schedule_hours": "Investigate every (hours)",
+    "llm_daily_tokens": "Model tokens per day",
+    "rate_limit_requests": "Requests per minute",
+    "max_message_length": "Characters per message",
+    "max_thread_messages": "Messages per conversation",
+    "metrics_retention_hours": "Keep raw metrics for (hours)",
+    "event_retention_hours": "Keep events for (hours)",
+    "output_retention_days": "Keep outputs for (days)",
+    "operation_retention_days": "Keep orders for (days)",
+}
+
+
+@router.get("/settings")
+async def show_settings(visit: AsVisit) -> Response:
+    """Show the settings by group."""
+    settings = await api.list_settings(visit.person, visit.control)
+    cache = await llm_cache.get_cache_stats(visit.person, visit.control)
+    return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS, labels=LABELS)
+
+
+@router.post("/settings")
+async def change_settings(visit: AsVisit) -> Response:
+    """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
+    sent = await texts(visit)
+    edited = [name for name in service.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
+    await api.update_settings({name: sent[name].strip() or None for name in edited}, visit.person, visit.control)
+    return visit.back("Settings saved." if edited else "Nothing was changed.")
+
+
+@router.post("/settings/cache")
+async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
+    """Switch the model cache on or off."""
+    await llm_cache.toggle_cache(llm_cache.CacheToggle(enabled=enabled), visit.person, visit.control)
+    return visit.back(f"Model cache switched {'on' if enabled else 'off'}.")
+
+
+@router.post("/settings/cache/clear")
+async def empty_cache(visit: AsVisit) -> Response:
+    """Delete the cached answers."""
+    cleared = await llm_cache.clear_cache(visit.person, visit.control)
+    return visit.back(f"Cached answers deleted: {cleared.deleted_entries}.")

@@ -1,0 +1,102 @@
+"""Retention: deletion of old data."""
+
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.store import user_store as user
+from nanny_ops.control.admin.store import retention_store as store
+from nanny_ops.control.agents.store import enrollment_store as enrollment
+from nanny_ops.control.agents.store import metrics_store as metrics
+from nanny_ops.control.chat import threads as thread
+from nanny_ops.control.db.database import DELETE_BATCH, Tx
+from nanny_ops.control.events.store import event_store as event
+from nanny_ops.control.fleet.history import ROLLED_DAYS
+from nanny_ops.control.fleet.inventory import RAW_DAYS, TASK_DAYS
+from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.fleet.snapshot import KEPT_DAYS
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import snapshot_store as snapshot
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store import task_store as task
+from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.investigations.store import drop_transcripts
+from nanny_ops.control.llm import store as llm_cache
+from nanny_ops.control.notifications import store as notification
+from nanny_ops.control.orders.store.output_store import Outputs
+from nanny_ops.control.playbooks.play_report import MAX_ROWS
+from nanny_ops.control.playbooks.store import play_report_store as play_report
+from nanny_ops.control.schedules.store import schedule_run_store as schedule_run
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.clock import micros
+
+#: Hours that a finished enrolment attempt is kept, so that a late poll gets a clear error.
+DEVICE_CODE_HOURS = 24
+#: Operations dropped in one transaction: each has files, and the writer serves others in between.
+BATCH_SIZE = 100
+#: Days that a storage is kept after its last report.
+STORAGE_DAYS = 2
+#: Days that sent and failed notifications are listed.
+NOTIFICATION_DAYS = 30
+#: Days that the runs of a schedule are kept.
+SCHEDULE_RUN_DAYS = 400
+#: Days that a cluster or standalone node is kept after its last trusted agent has left.
+ABANDONED_DAYS = 30
+
+
+def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
+    """Delete the output of a bounded number of old operations; return their number."""
+    if not settings.output_retention_days:
+        return 0
+    found = store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
+    for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
+        outputs.forget(operation_id)
+    drop_transcripts(tx, found)
+    store.mark_outputs_dropped(tx, found, micros(now))
+    return len(found)
+
+
+def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
+    """Delete a bounded number of old operations with their outputs; return their number.
+
+    The audit log keeps who ordered what, and the outcome.
+    """
+    if not settings.operation_retention_days:
+        return 0
+    found = store.old(tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), BATCH_SIZE)
+    for operation_id in found:
+        outputs.forget(operation_id)
+    store.drop(tx, found)
+    return len(found)
+
+
+def delete_batches(tx: Tx, settings: Settings, now: datetime) -> int:
+    """Delete a bounded number of old batches whose orders were deleted; return their number."""
+    if not settings.operation_retention_days:
+        return 0
+    return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
+
+
+def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
+    """Delete expired metrics, events, device codes and revoked tokens; return whether there may be more.
+
+    After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
+    """
+    dropped = (
+        usage.delete_old(tx, micros(now - timedelta(days=RAW_DAYS))),
+        usage.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
+        schedule_run.delete_old(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
+        llm_cache.delete_old(tx, micros(now)),
+        notification.delete_old(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
+        task.delete_old(tx, micros(now - timedelta(days=TASK_DAYS))),
+        metrics.delete_old(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
+        event.delete_old(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
+    )
+    if settings.play_report_days:
+        play_report.delete_old(tx, micros(now - timedelta(days=settings.play_report_days)))
+    play_report.delete_excess(tx, MAX_ROWS)
+    thread.delete_old(tx, settings, now)
+    snapshot.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
+    storage.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
+    inventory.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
+    enrollment.delete_expired_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
+    user.delete_expired_tokens(tx, micros(now))
+    return max(dropped) >= DELETE_BATCH

@@ -1,0 +1,86 @@
+"""Find and delete old operations, with the rows that belong to them."""
+
+from collections.abc import Collection, Iterator
+from typing import Any
+
+from sqlalchemy import Column, delete, exists, or_, select, update
+
+from nanny_ops.control.db.columns import metadata
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
+from nanny_ops.control.db.tables.corpus import corpus_documents
+from nanny_ops.control.db.tables.patch import patch_batches
+from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
+from nanny_ops.control.db.tables.thread import runs
+from nanny_ops.control.events.store import event_store as event
+from nanny_ops.protocol.operation import ENDED, OPEN
+
+#: Tables whose rows are deleted with their operation; a reference from any other table keeps the operation.
+OWNED_TABLES = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
+#: Names of columns that refer to an operation without a foreign key.
+REFERENCE_COLUMNS = frozenset({"operation_id", "removed_by"})
+
+
+def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
+    """Return orders with output that ended before an instant and whose outputs were not dropped yet, oldest first."""
+    chosen = operations.c.outputs_dropped_at.is_(None) & (operations.c.finished_at < before)
+    chosen &= operations.c.kind != "playbook"
+    chosen &= or_(
+        operations.c.kind.in_(("patch", "investigation", "generation", "synthetic")),
+        operations.c.script_id.is_not(None),
+    )
+    chosen &= operations.c.status.in_(ENDED)
+    oldest = select(operations.c.id).where(chosen).order_by(operations.c.finished_at).limit(limit)
+    return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())
+
+
+def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
+    """Record that the output of these operations was deleted."""
+    tx.connection.execute(update(operations).where(operations.c.id.in_(ids)).values(outputs_dropped_at=now))
+
+
+def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
+    """Return operations that ended before an instant and to which nothing refers any more, oldest first.
+
+    The orders of a batch are deleted when all of them are old, so that its summary stays correct. Playbook runs
+    have retention settings of their own.
+    """
+    other = operations.alias("other")
+    is_recent = or_(other.c.finished_at.is_(None), other.c.finished_at >= before, other.c.status.not_in(ENDED))
+    # Not "in ENDED": SQLite would use the index of statuses, which finds every order that ever ended.
+    chosen = operations.c.status.not_in(OPEN) & (operations.c.finished_at < before)
+    chosen &= operations.c.kind != "playbook"
+    chosen &= or_(operations.c.held_until.is_(None), operations.c.held_until < now)
+    chosen &= ~exists().where((other.c.batch_id == operations.c.batch_id) & is_recent)
+    for column in _references():
+        # Packages are many and looked up by their index; the other tables are short, and read once.
+        looked_up = ~exists().where(column == operations.c.id)
+        chosen &= looked_up if column.index else operations.c.id.not_in(select(column).where(column.is_not(None)))
+    oldest = select(operations.c.id).where(chosen).order_by(operations.c.finished_at).limit(limit)
+    return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())
+
+
+def drop(tx: Tx, ids: Collection[str]) -> None:
+    """Delete operations with the rows that belong to them."""
+    for table in OWNED_TABLES:
+        tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
+    event.delete_for_orders(tx, ids)
+    tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
+
+
+def drop_batches(tx: Tx, before: int, limit: int) -> int:
+    """Drop batches that were placed before an instant and have no orders any more; return how many."""
+    empty = ~exists().where(operations.c.batch_id == patch_batches.c.id)
+    oldest = select(patch_batches.c.id).where((patch_batches.c.created_at < before) & empty)
+    found = list(tx.connection.execute(oldest.order_by(patch_batches.c.created_at).limit(limit)).scalars())
+    tx.connection.execute(delete(patch_batches).where(patch_batches.c.id.in_(found)))
+    return len(found)
+
+
+def _references() -> Iterator[Column[Any]]:
+    """Yield the columns of other tables that refer to an operation, with or without a foreign key."""
+    for table in metadata.tables.values():
+        if table not in OWNED_TABLES and table is not operations:
+            for column in table.columns:
+                if column.name in REFERENCE_COLUMNS or column.references(operations.c.id):
+                    yield column

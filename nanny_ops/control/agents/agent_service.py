@@ -1,0 +1,149 @@
+"""Agents: health, status, visibility and revocation."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Literal
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents import node_claim
+from nanny_ops.control.agents.store import agent_store as store
+from nanny_ops.control.agents.store import duplicate_store as duplicates
+from nanny_ops.control.agents.store import enrollment_store as enrollments
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.agents.store.duplicate_store import Duplicate
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import data_handover
+from nanny_ops.control.fleet.store import fact_store as facts
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.errors import Conflict, Forbidden, NotFound, Unavailable
+from nanny_ops.protocol import agent as wire
+from nanny_ops.protocol.agent import BreakerState, UnreadSection
+from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
+from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER, AgentStatus
+
+#: Sections that an agent must be able to read; without them nothing else of a cluster is known.
+FIRST = ("cluster", "resources", "rights")
+
+Health = Literal["healthy", "stale", "offline", "unknown"]
+
+
+def health(last_seen: int | None, now: datetime) -> Health:
+    """Return the health of an agent by the time since its last report; ``unknown`` if it never reported."""
+    if last_seen is None:
+        return "unknown"
+    silence = now - from_micros(last_seen)
+    if silence > timedelta(seconds=OFFLINE_AFTER):
+        return "offline"
+    return "stale" if silence > timedelta(seconds=STALE_AFTER) else "healthy"
+
+
+def is_silent(agent: Agent | None, now: datetime) -> bool:
+    """Check whether the last reports of an agent are too old to describe the current state."""
+    return agent is None or agent.status == "revoked" or health(agent.last_seen, now) in {"offline", "unknown"}
+
+
+def seen_by(tx: Tx, caller: Principal, agent_id: str) -> Agent:
+    """Return an agent of the person's teams, or the requesting agent itself. Raises NotFound or Forbidden."""
+    if isinstance(caller, HostAgent) and caller.id != agent_id:
+        raise Forbidden("An agent may only read its own status.")
+    found = store.get(tx, agent_id, caller.teams)
+    if found is None:
+        raise NotFound(f"There is no agent '{agent_id}'.")
+    return found
+
+
+def require_current_team(tx: Tx, caller: HostAgent) -> None:
+    """Raise Unavailable if the agent was moved to another team, which the session cache does not have yet."""
+    found = store.find(tx, caller.id)
+    if found is not None and found.team_id != caller.team_id:
+        raise Unavailable("This agent was moved to another team a moment ago; send the request again.")
+
+
+def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
+    """Revoke an agent and all its tokens; idempotent. Raises NotFound or Forbidden."""
+    agent = seen_by(tx, person, agent_id)
+    person.require(agent.team_id, "operator", "enrol")
+    if agent.status != "revoked":
+        proxmox.lock(tx)  # before the agent's row, as a report does
+        store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
+        enrollments.revoke_families(tx, agent.id, micros(now))
+        audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
+        duplicates.delete_for_agent(tx, agent.id)
+        node_claim.release(tx, agent, now)
+        data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
+    return seen_by(tx, person, agent_id)
+
+
+def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
+    """Let a duplicate get orders again; idempotent. Raises NotFound, Forbidden, Conflict."""
+    agent = seen_by(tx, person, agent_id)
+    person.require(agent.team_id, "operator", "enrol")
+    if agent.status == "revoked":
+        raise Conflict("This agent was revoked; enrol it again.")
+    node_claim.confirm(tx, agent, now)
+    if duplicate_service.clear(tx, agent.id, now):
+        audit.note(tx, "agent.confirm", agent.id, now, agent.team_id, hostname=agent.hostname)
+    return agent
+
+
+def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:
+    """Return, by agent id, which of these agents are duplicates."""
+    return duplicates.get_many(tx, [agent.id for agent in found], micros(now))
+
+
+def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
+    """Return, by agent id, the sections of Proxmox VE that agents cannot read, with the reason."""
+    lines = facts.section_failures(tx, [agent.id for agent in found], FIRST)
+    return {
+        agent_id: [
+            UnreadSection(section=fact.section, state=fact.state, privilege=fact.privilege, reason=fact.reason)
+            for fact in of_agent
+        ]
+        for agent_id, of_agent in lines.items()
+    }
+
+
+def status(agent: Agent, now: datetime, duplicate: Duplicate | None = None) -> AgentStatus:
+    """Return an agent as ``GET /api/agent/{agent_id}`` shows it."""
+    return AgentStatus(
+        agent_id=agent.id,
+        hostname=agent.hostname,
+        status="revoked" if agent.status == "revoked" else "active",
+        last_seen=stamp_micros(agent.last_seen),
+        version=agent.version,
+        platform=agent.platform,
+        kernel_version=agent.kernel_version,
+        health_status=health(agent.last_seen, now),
+        duplicate_identity=duplicate is not None,
+        duplicate_identity_since=stamp_micros(duplicate.since) if duplicate else None,
+    )
+
+
+def to_response(
+    agent: Agent,
+    now: datetime,
+    duplicate: Duplicate | None = None,
+    unread: Sequence[UnreadSection] = (),
+    resting: BreakerState | None = None,
+) -> wire.Agent:
+    """Return an agent as lists show it."""
+    return wire.Agent(
+        **vars(status(agent, now, duplicate)),
+        platform_family=agent.platform_family,
+        os_type=agent.os_type,
+        primary_ip=agent.primary_ip,
+        all_ips=agent.all_ips,
+        tags=agent.tags,
+        cluster=agent.cluster_pk,
+        proxmox_unread=list(unread),
+        dialect=agent.dialect,
+        features=agent.features,
+        enrolled_at=stamp_micros(agent.created_at),
+        revoked_at=stamp_micros(agent.revoked_at),
+        resting=resting,
+        team_id=agent.team_id,
+        duplicate_reason=duplicate_service.explain(duplicate) if duplicate else "",
+        duplicate_of=duplicate.holder_id if duplicate else None,
+    )

@@ -1,0 +1,158 @@
+"""Host metrics: ingest from agents, list for users."""
+
+from datetime import datetime
+from functools import partial
+from typing import Annotated, Any
+
+from fastapi import Query, Request, Response
+from pydantic import RootModel
+from starlette.types import Receive, Scope, Send
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import agent_service as agents
+from nanny_ops.control.agents import metrics as service
+from nanny_ops.control.http.admission import read_body
+from nanny_ops.control.http.body_limit import REPORT, SIGN_IN
+from nanny_ops.control.http.limit import admit
+from nanny_ops.control.http.page import Listed
+from nanny_ops.control.http.problem import FLAT
+from nanny_ops.control.http.request_body import Record, read
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control, State, bearer, set_dialect
+from nanny_ops.errors import Forbidden, NotFound
+from nanny_ops.protocol.dialect import API_V1
+from nanny_ops.protocol.metrics import Accepted, SystemMetrics
+
+router = Router(tags=["metrics"])
+READING = Record(
+    SystemMetrics,
+    {
+        "agent_id": "agent-550e8400-e29b-41d4-a716-446655440000",
+        "timestamp": "2026-01-31T02:00:00Z",
+        "hostname": "pve1",
+        "platform": "debian",
+        "platform_family": "debian",
+        "platform_version": "12.8",
+        "kernel_version": "6.8.12-4-pve",
+        "cpu_usage": 12.5,
+        "cpu_cores": 16,
+        "memory_usage": 31234.5,
+        "memory_total": 68719476736,
+        "memory_used": 32751652864,
+        "memory_free": 4294967296,
+        "memory_available": 35433480192,
+        "disk_usage": 71.4,
+        "disk_total": 536870912000,
+        "disk_used": 363998478336,
+        "disk_free": 146028888064,
+    },
+    strict=True,
+)
+
+
+class Reading(RootModel[dict[str, Any]]):
+    """One reading of a host: fields of SystemMetrics, without those that its agent did not send."""
+
+
+ACCEPTED_BODY = b'{"success":true,"message":"Metrics ingested successfully"}'
+HEADERS = ((b"content-type", b"application/json"), (b"content-length", str(len(ACCEPTED_BODY)).encode()))
+REFUSALS: dict[int | str, dict[str, Any]] = {
+    200: {"description": "Written", "model": Accepted},
+    400: {"description": "The body is not JSON, or a field has a wrong value; details name it"},
+    401: {"description": "No valid token"},
+    403: {"description": "The token belongs to a user or another agent, or the agent is revoked"},
+    404: {"description": "The action names an agent that is not in your teams"},
+    409: {"description": "The current state does not allow the action"},
+    413: {"description": "More than 1 MiB"},
+    429: {"description": "Too many readings in a minute, new or backfilled"},
+}
+UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "No such agent in your teams, or no reading"}}
+Instant = Annotated[str | None, Query(max_length=64, description="ISO 8601", examples=["2026-01-31T02:00:00Z"])]
+
+
+@router.post("/api/agent", responses={**FLAT, **REFUSALS}, response_class=Response, openapi_extra=READING.documented())
+async def ingest_metrics(request: Request, control: Control) -> Response:
+    """Store one reading of a host. The response is sent after the commit; a repeated timestamp is stored once.
+
+    A body with an ``action`` comes from an older agent, and is answered in its format.
+    """
+    raw = await read_body(request, REPORT, strangers=True)
+    if (action := control.legacy.read_action(raw)) is not None:
+        return await control.legacy.answer_action(request, action, partial(_keep, control, request.scope))
+    await _ingest(control, request.headers.get("authorization"), raw, request.scope)
+    return Response(ACCEPTED_BODY, media_type="application/json")
+
+
+async def ingest_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+    """Do the same as :func:`ingest_metrics` without FastAPI's routing, which costs more than the work itself."""
+    authorization = length = None
+    for name, value in scope["headers"]:
+        if name == b"authorization":
+            authorization = value.decode("latin-1")
+        elif name == b"content-length":
+            length = value
+    if length is not None and int(length) <= SIGN_IN.size:
+        raw = await read(receive, length, SIGN_IN)
+    else:
+        raw = await read_body(Request(scope, receive), REPORT, strangers=True)
+    if (action := control.legacy.read_action(raw)) is not None:
+        response = await control.legacy.answer_action(Request(scope, receive), action, partial(_keep, control, scope))
+        await response(scope, receive, send)
+        return
+    await _ingest(control, authorization, raw, scope)
+    await send({"type": "http.response.start", "status": 200, "headers": list(HEADERS)})
+    await send({"type": "http.response.body", "body": ACCEPTED_BODY})
+
+
+async def _ingest(control: State, authorization: str | None, raw: bytes, scope: Scope) -> None:
+    caller, _ = await control.sessions.resolve(bearer(authorization), control.clock())
+    scope["state"]["principal"] = caller
+    if not isinstance(caller, HostAgent):
+        raise Forbidden("This needs an agent's token; the given token belongs to a user.")
+    reading = READING.parse(raw)
+    await _keep(control, scope, caller, reading, raw)
+    if caller.dialect != API_V1:
+        await set_dialect(control, caller.id, API_V1)
+
+
+async def _keep(control: State, scope: Scope, caller: HostAgent, reading: SystemMetrics, raw: bytes) -> None:
+    now = control.clock()
+
+    def within_limits(at: datetime) -> None:
+        admit(scope, control.limits.reading(caller.id, at.timestamp(), now.timestamp()))
+
+    await control.readings.ingest(control.database, caller, reading, raw, now, within_limits)
+
+
+@router.get("/api/agent/{agent_id}/metrics", responses={**UNKNOWN, 200: {"model": Listed[Reading]}})
+async def list_agent_metrics(
+    agent_id: str,
+    caller: AsPerson,
+    control: Control,
+    since: Instant = None,
+    until: Instant = None,
+    limit: Annotated[int, Query(ge=1, le=500)] = 50,
+    offset: Annotated[int, Query(ge=0, le=2**31)] = 0,
+) -> Response:
+    """List the readings of an agent, newest first, from ``since`` up to, but not including, ``until``."""
+    between = service.between(since, until)
+    found, total = await control.database.read(
+        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), between, limit, offset)
+    )
+    head = f'{{"total":{total},"limit":{limit},"offset":{offset},"items":['.encode()
+    body = head + b",".join(map(service.to_response, found)) + b"]}"
+    return Response(body, media_type="application/json", headers={"X-Total-Count": str(total)})
+
+
+@router.get("/api/agent/{agent_id}/metrics/latest", responses={**UNKNOWN, 200: {"model": Reading}})
+async def get_latest_agent_metrics(agent_id: str, caller: AsPerson, control: Control) -> Response:
+    """Show the newest reading of an agent."""
+    found, _ = await control.database.read(
+        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), (None, None), 1, 0)
+    )
+    if not found:
+        raise NotFound("No readings of this agent are stored.")
+    return Response(service.to_response(found[0]), media_type="application/json")
+
+
+DIRECT = {("POST", "/api/agent"): ingest_directly}

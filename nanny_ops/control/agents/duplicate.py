@@ -1,0 +1,114 @@
+"""Agents that may not be the machine that their orders are meant for. They get none until a user decides.
+
+There are three signs. Two machines with one identity keep replacing each other's streams. A refresh token is reused
+long after it was exchanged: a copy (or an old snapshot) of the token file, which ends the identity for both. Or an
+agent reports the node of another one (:mod:`nanny_ops.control.agents.node_claim`).
+"""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import structlog
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import duplicate_store as store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.agents.store.duplicate_store import Duplicate
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.support.rate_counter import RateCounter
+from nanny_ops.protocol.clock import micros, stamp
+
+log = structlog.get_logger()
+#: Number of replaced streams that show two machines, and the period in seconds.
+REPLACEMENTS, WINDOW = 2, 60.0
+#: Maximum number of agents whose replacements are counted.
+AGENTS = 20_000
+#: How long replaced streams count after the last one, if they may also be those of a bad connection.
+EXPIRY = timedelta(hours=1)
+#: Topic of the event for operators; agents cannot subscribe to it.
+TOPIC, KIND = "agents", "duplicate_identity"
+REPLACED = "Two machines open event streams with this identity and replace each other's."
+CLONED = "Two machines run with this identity, such as a machine and its clone."
+COPIED = "An old refresh token was used again: the token file was copied, or restored from a backup."
+CLAIMED = "It reports the node of another agent that still reports."
+
+
+class Replacements:
+    """Counts replaced streams in this process's memory."""
+
+    def __init__(self) -> None:
+        """Start with no counts."""
+        self._seen, self._displaced = RateCounter(WINDOW, AGENTS), RateCounter(WINDOW, AGENTS)
+
+    def note(self, agent_id: str, now: datetime, old: str = "", new: str = "") -> str:
+        """Count that the stream of the process ``new`` replaces that of ``old``; return what that shows, if anything.
+
+        After a lost connection the process is the same, and after a restart the old one never returns. Agents that
+        do not name their process cannot be told from one on a bad connection.
+        """
+        at = now.timestamp()
+        if new and old != new:
+            self._displaced.add((agent_id, old), at, at)
+        if new and (old == new or not self._displaced.of((agent_id, new), at)):
+            return ""
+        self._seen.add(agent_id, at, at)
+        if len(self._seen.of(agent_id, at)) < REPLACEMENTS:
+            return ""
+        return CLONED if new else REPLACED
+
+
+def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
+    """Mark an agent as a duplicate; emit an event if that is new."""
+    agent = agents.find(tx, agent_id)
+    if agent is None or agent.status == "revoked":
+        return
+    until = micros(now + EXPIRY) if reason == REPLACED else None
+    known = store.get_many(tx, [agent_id], micros(now)).get(agent_id)
+    if known is not None:
+        if known.until is not None or reason == COPIED:
+            store.put(tx, replace(known, until=until, reason=reason))
+        return
+    store.put(tx, Duplicate(agent_id, agent.team_id, micros(now), until, reason))
+    detail = {"agent_id": agent_id, "hostname": agent.hostname, "since": stamp(now), "reason": reason}
+    payload = {"action": "create", "record": detail}
+    events.log(tx, team_id=agent.team_id, topic=TOPIC, subject=agent_id, kind=KIND, payload=payload, at=micros(now))
+    _emit(tx, agent, "agent.duplicate", now, reason=explain(store.get_many(tx, [agent_id], micros(now))[agent_id]))
+    log.warning("duplicate identity", agent=agent_id, hostname=agent.hostname, reason=reason)
+
+
+def clear(tx: Tx, agent_id: str, now: datetime) -> bool:
+    """Let an agent get orders again; return whether it was a duplicate."""
+    agent = agents.find(tx, agent_id)
+    if agent is None or not store.get_many(tx, [agent_id], micros(now)):
+        return False
+    store.delete_for_agent(tx, agent_id)
+    _emit(tx, agent, "agent.confirmed", now)
+    return True
+
+
+def explain(duplicate: Duplicate) -> str:
+    """Return why an agent gets no orders, and what a user can do."""
+    own = duplicate.agent_id
+    if duplicate.holder_id:
+        remedy = f"Revoke one of them: 'nanny-ops agent revoke {own}' for the new one, or {duplicate.holder_id}."
+    elif duplicate.reason == COPIED:
+        remedy = f"Run 'nanny-agent register --force' on each of its machines, then 'nanny-ops agent revoke {own}'."
+    else:
+        remedy = f"Stop the clone, or run 'nanny-agent register --force' on it; then 'nanny-ops agent confirm {own}'."
+    return f"{duplicate.reason} It gets no orders until a user decides. {remedy}"
+
+
+def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> str:
+    """Return why an agent gets no orders; empty if it does."""
+    found = tx.found(("duplicates", team_id), lambda: store.of_team(tx, team_id, micros(now))).get(agent_id)
+    return f"The agent is a duplicate. {explain(found)}" if found else ""
+
+
+def _emit(tx: Tx, agent: Agent, kind: str, now: datetime, **detail: str) -> None:
+    name, scope = agent.hostname.partition(".")[0], agent.cluster_pk or agent.id
+    where = change.Place(agent.team_id, scope, agent.cluster_pk, inventory.cluster_name(tx, scope))
+    event = change.Change(kind, f"node/{name}"[:64], name=name, node=name, detail={"agent_id": agent.id, **detail})
+    change.emit(tx, where, [event], micros(now))

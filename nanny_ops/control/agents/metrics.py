@@ -1,0 +1,140 @@
+"""Host metrics: store readings as received, and update the agent's description from them."""
+
+from collections import OrderedDict
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import metrics_store as store
+from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.errors import Forbidden, ValidationFailed
+from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
+from nanny_ops.protocol.metrics import SystemMetrics
+
+#: Tolerance for clocks that are ahead.
+MAX_CLOCK_SKEW = timedelta(minutes=10)
+#: Maximum number of agents whose description is cached; others are written again with each reading.
+CACHE_SIZE = 20_000
+
+Description = tuple[str, str, str, str, str, str, list[str], list[str]]
+
+
+class Readings:
+    """Store readings. An agent's description (platform, version ...) is written only if it has changed."""
+
+    def __init__(self) -> None:
+        """Start with an empty cache."""
+        self._known: OrderedDict[str, Description] = OrderedDict()
+
+    async def ingest(
+        self,
+        database: Database,
+        agent: HostAgent,
+        reading: SystemMetrics,
+        raw: bytes,
+        now: datetime,
+        admit: Callable[[datetime], None] = lambda _at: None,
+    ) -> None:
+        """Store one reading and return after its commit; a repeated timestamp is stored once.
+
+        Raises Forbidden for another agent's reading, ValidationFailed for an invalid timestamp, and the errors that
+        ``admit`` raises for it.
+        """
+        if reading.agent_id != agent.id:
+            raise Forbidden("agent_id is not the agent that the token belongs to.")
+        instant = _instant(reading.timestamp, now)
+        admit(instant)
+        at, received = micros(instant), micros(now)
+        row = {
+            "agent_id": agent.id,
+            "at": at,
+            "team_id": agent.team_id,
+            "cpu_usage": reading.cpu_usage,
+            "memory_used": reading.memory_used,
+            "memory_total": reading.memory_total,
+            "disk_usage": reading.disk_usage,
+            "load_avg_1": reading.load_avg_1,
+            "body": store.packed(raw),
+            "received_at": received,
+        }
+        described = _description(reading)
+        if self._known.get(agent.id) != described:
+            await database.write(lambda tx: agents.change(tx, agent.id, **_columns(described)))
+            self._remember(agent.id, described)
+        rows = [
+            (store.insert_statement(on_sqlite=database.sqlite), row),
+            (agents.SEEN, {"agent": agent.id, "seen": received}),
+        ]
+        if reading.policy is not None:
+            policy_row = policy.row(agent.id, agent.team_id, reading.policy, instant)
+            rows.append((policies.insert_statement(on_sqlite=database.sqlite), policy_row))
+        await database.append_all(*rows)
+
+    def _remember(self, agent_id: str, described: Description) -> None:
+        self._known[agent_id] = described
+        if len(self._known) > CACHE_SIZE:
+            self._known.popitem(last=False)
+
+
+def between(since: str | None, until: str | None) -> tuple[int | None, int | None]:
+    """Parse the start and end of a period into microseconds. Raises ValidationFailed."""
+    return _end("since", since), _end("until", until)
+
+
+def page(
+    tx: Tx, agent: agents.Agent, stretch: tuple[int | None, int | None], limit: int, offset: int
+) -> tuple[list[store.Reading], int]:
+    """Return a page of an agent's readings in a period, newest first, and their total number."""
+    return store.page(tx, agent.id, (agent.team_id,), stretch, limit, offset)
+
+
+def to_response(reading: store.Reading) -> bytes:
+    """Return a reading as JSON that embeds the stored text."""
+    at, received = stamp_micros(reading.at), stamp_micros(reading.received_at)
+    return f'{{"at":"{at}","received_at":"{received}","reading":'.encode() + reading.body + b"}"
+
+
+def _end(name: str, text: str | None) -> int | None:
+    if not text:
+        return None
+    try:
+        return micros(parse_stamp(text))
+    except ValidationFailed as error:
+        raise ValidationFailed(f"{name}: {error.message}", field=name) from None
+
+
+def _instant(text: str, now: datetime) -> datetime:
+    try:
+        at = parse_stamp(text)
+    except ValidationFailed as error:
+        raise ValidationFailed(f"timestamp: {error.message}", field="timestamp") from None
+    if at > now + MAX_CLOCK_SKEW:
+        raise ValidationFailed(
+            f"timestamp: '{text}' is more than ten minutes in the future; check the machine's clock.", field="timestamp"
+        )
+    return at
+
+
+def _description(reading: SystemMetrics) -> Description:
+    return (
+        reading.platform,
+        reading.platform_family,
+        reading.version,
+        reading.kernel_version,
+        reading.os,
+        reading.ip_address,
+        reading.all_ips,
+        reading.features,
+    )
+
+
+def _columns(described: Description) -> dict[str, Any]:
+    """Return the columns to update; fields that the agent omits keep their values."""
+    names = ("platform", "platform_family", "version", "kernel_version", "os_type", "primary_ip", "all_ips", "features")
+    reported = {name: value for name, value in zip(names, described, strict=True) if value and "\0" not in value}
+    # Missing features are cleared, since an agent that was downgraded does not report any.
+    return {**reported, "features": described[-1]}

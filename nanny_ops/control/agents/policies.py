@@ -1,0 +1,86 @@
+"""Local policies of machines, as reported by their agents: shown to users, and checked before an order is placed.
+
+The agent checks each order again, and its decision counts. If its report is recent, an order that it would refuse is
+refused here at once. Time windows are left to the agent, since an order may wait for one.
+"""
+
+from collections.abc import Sequence
+from dataclasses import asdict, fields
+from datetime import datetime, timedelta
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import query as agent_query
+from nanny_ops.control.agents.store import policy_store as store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.scripts.store.script_store import Script
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.agent import ReportedPolicy
+from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.policy import JobToken, PolicyReport
+
+#: Age from which a reported policy is not used to refuse orders.
+MAX_REPORT_AGE = timedelta(minutes=10)
+
+
+def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
+    """Return an agent's policy and the time of its report; None if it has reported none."""
+    reported = store.get_last(tx, agent.id, (agent.team_id,))
+    if reported is None:
+        return None
+    return ReportedPolicy(**vars(_restored(reported)), reported_at=stamp(from_micros(reported.at)))
+
+
+def require_allowed(
+    tx: Tx,
+    agent: Agent,
+    operation: str,
+    vmid: int | None,
+    now: datetime,
+    *,
+    mode: str | None = None,
+    scripts: Sequence[Script] = (),
+) -> None:
+    """Raise Conflict if the agent's recently reported policy forbids such an order at any time."""
+    reported = store.get_last(tx, agent.id, (agent.team_id,))
+    if reported is None or from_micros(reported.at) < now - MAX_REPORT_AGE:
+        return
+    policy = _restored(reported)
+    target = "host" if vmid is None else str(vmid)
+    questions = [
+        (operation, policy.operations, f"operations of the kind {operation}"),
+        (mode, policy.modes, f"the mode {mode}"),
+        (target, policy.targets, f"the target {target}"),
+        *(
+            (script.sha256, policy.scripts, f"the script {script.name} with SHA-256 {script.sha256}")
+            for script in scripts
+        ),
+    ]
+    for subject, allowed, question in questions:
+        if subject is not None and allowed is not None and subject not in allowed:
+            agent_query.record_forbidden(agent, reported.at)
+            where = policy.file or "there is no policy file, so only readings and dry runs are allowed"
+            raise Conflict(
+                f"The local policy of {agent.hostname} does not allow {question} ({where}).", policy=policy.file
+            )
+
+
+def _restored(report: store.ReportedPolicy) -> PolicyReport:
+    """Decode a stored policy, ignoring fields that a later version has added."""
+    known = {field.name for field in fields(PolicyReport)}
+    values = {name: value for name, value in report.body.items() if name in known}
+    return PolicyReport(**values | {"job_token": msgspec.convert(values.get("job_token"), JobToken | None)})
+
+
+def ingest(tx: Tx, agent: HostAgent, report: PolicyReport, now: datetime) -> None:
+    """Store the policy that an agent reports now; it replaces earlier ones whatever their timestamps."""
+    at = max(micros(now), (store.get_last_time(tx, agent.id) or 0) + 1)
+    store.put(tx, row(agent.id, agent.team_id, report, from_micros(at)))
+
+
+def row(agent_id: str, team_id: str, report: PolicyReport, at: datetime) -> dict[str, Any]:
+    """Return a report as a row for :func:`nanny_ops.control.agents.store.policy_store.insert_statement`."""
+    return {"agent_id": agent_id, "team_id": team_id, "body": asdict(report), "at": micros(at)}

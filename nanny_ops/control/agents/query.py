@@ -1,0 +1,92 @@
+"""Queries to agents when an order is placed or has ended, since their last report may be outdated.
+
+A query is an event that is sent once and never replayed. The answer is an ordinary report: its policy, or a reading of
+Proxmox VE.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.fleet.store import fact_store as facts
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.store import availability_store as availability
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.feature import QUESTIONS
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.realtime import About
+
+TOPIC = "questions"
+
+
+@dataclass
+class Recorded:
+    """The agents that a step places orders for, and those whose policy forbids one, with the time of that report."""
+
+    ordered: set[str] = field(default_factory=set)
+    forbidden: dict[str, int] = field(default_factory=dict)
+
+
+_RECORDED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
+
+
+@contextmanager
+def recording() -> Iterator[Recorded]:
+    """Record which agents the enclosed steps depend on; outside this context nothing is recorded."""
+    noted = Recorded()
+    before = _RECORDED.set(noted)
+    try:
+        yield noted
+    finally:
+        _RECORDED.reset(before)
+
+
+def record_order(agent_id: str) -> None:
+    """Record that an order is placed for an agent."""
+    if (noted := _RECORDED.get()) is not None:
+        noted.ordered.add(agent_id)
+
+
+def record_forbidden(agent: Agent, reported_at: int) -> None:
+    """Record that the policy reported at this time forbids an order, if the agent supports queries."""
+    if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
+        noted.forbidden[agent.id] = reported_at
+
+
+def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None:
+    """Ask agents to report again; skip those that do not support queries."""
+    for agent_id in sorted(agent_ids):
+        agent = agents.find(tx, agent_id)
+        if agent is not None and QUESTIONS in agent.features:
+            row = {"team_id": agent.team_id, "topic": TOPIC, "subject": agent.id, "kind": "ask"}
+            events.log(tx, **row, payload={"about": about}, at=micros(now))
+
+
+def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
+    """Ask agents that reported a missing privilege to read Proxmox VE again."""
+    ask(tx, facts.agents_missing_rights(tx, agent_ids), "proxmox", now)
+
+
+def request_inventory(tx: Tx, ended: Operation, now: datetime) -> None:
+    """Ask for an inventory after an order that has moved, started or stopped guests; else it would lag for minutes."""
+    rolled_back = ended.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
+    power_cycled = ended.kind == "reboot" or rolled_back or ended.request.get("start_stopped")
+    if ended.vmid and ended.started_at and power_cycled:
+        ask(tx, [ended.agent_id], "proxmox", now)
+    elif ended.kind == "drain" and ended.started_at and ended.request.get("action") != "check":
+        agent = agents.find(tx, ended.agent_id)
+        members = availability.hosts(tx, ended.team_id, agent.cluster_pk or agent.id) if agent else []
+        ask(tx, [member.id for member, _, _ in members], "proxmox", now)
+
+
+def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:
+    """Return the agents that have not reported their policy again since these instants."""
+    found = {agent_id: policies.get_last_time(tx, agent_id) for agent_id in reported_at}
+    return {agent_id for agent_id, at in found.items() if at == reported_at[agent_id]}

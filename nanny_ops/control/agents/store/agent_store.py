@@ -1,0 +1,104 @@
+"""Agents."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+from sqlalchemy import ColumnElement, bindparam, insert, select, update
+
+from nanny_ops.control.db.tables.core import agents
+from nanny_ops.control.db.transaction import Tx, has_prefix, total_of
+from nanny_ops.protocol.dialect import API_V1, Dialect
+
+#: Update the time of an agent's last report: parameters ``agent`` and ``seen`` (microseconds), for ``Database.append``.
+SEEN = update(agents).where(agents.c.id == bindparam("agent")).values(last_seen=bindparam("seen"))
+
+
+@dataclass(frozen=True)
+class Agent:
+    """One enrolled agent; ``status`` is active or revoked."""
+
+    id: str
+    team_id: str
+    hostname: str
+    platform: str
+    platform_family: str
+    version: str
+    primary_ip: str
+    kernel_version: str
+    os_type: str
+    all_ips: list[str]
+    status: str
+    created_at: int
+    enrolled_by: str | None = None
+    cluster_pk: str | None = None
+    last_seen: int | None = None
+    revoked_at: int | None = None
+    tags: list[str] = field(default_factory=list)
+    attempt: str | None = None
+    dialect: Dialect = API_V1
+    features: list[str] = field(default_factory=list)
+
+
+#: Built once, with the columns in the order of the fields: reading a row by names takes twice as long.
+ALL = select(*(agents.c[column.name] for column in fields(Agent)))
+BY_AGENT_ID = ALL.where(agents.c.id == bindparam("agent"))
+BY_AGENT_IDS = ALL.where(agents.c.id.in_(bindparam("ids", expanding=True)))
+
+
+def add(tx: Tx, agent: Agent) -> None:
+    """Write a new agent."""
+    tx.connection.execute(insert(agents).values(**vars(agent)))
+
+
+def get(tx: Tx, agent_id: str, teams: Collection[str]) -> Agent | None:
+    """Find an agent of one of these teams."""
+    found = find(tx, agent_id)
+    return found if found is not None and found.team_id in teams else None
+
+
+def find(tx: Tx, agent_id: str) -> Agent | None:
+    """Find an agent of any team; only for requests that this agent has authenticated."""
+    return _agent(tx.connection.execute(BY_AGENT_ID, {"agent": agent_id}).first())
+
+
+def by_attempt(tx: Tx, attempt: str) -> Agent | None:
+    """Find the agent that an attempt to enrol by token created; only for requests with that token."""
+    return _agent(tx.connection.execute(ALL.where(agents.c.attempt == attempt)).first())
+
+
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Agent]:
+    """Return agents by id, of any team; only for the reporters of objects that were found by team."""
+    rows = tx.connection.execute(BY_AGENT_IDS, {"ids": list(ids)}).all()
+    return {row.id: Agent(*row) for row in rows}
+
+
+def page(
+    tx: Tx, teams: Collection[str], limit: int, offset: int, hostname: str = "", id_prefix: str = ""
+) -> tuple[list[Agent], int]:
+    """Return a page of the teams' agents by name, optionally by host name, and the total number."""
+    condition: ColumnElement[bool] = agents.c.team_id.in_(teams)
+    if hostname:
+        condition &= agents.c.hostname == hostname
+    if id_prefix:
+        condition &= has_prefix(agents.c.id, "agent", id_prefix)
+    rows = tx.connection.execute(
+        ALL.where(condition).order_by(agents.c.hostname, agents.c.id).limit(limit).offset(offset)
+    ).all()
+    return [Agent(*row) for row in rows], total_of(tx, agents, condition, len(rows), limit, offset)
+
+
+def of_cluster(tx: Tx, cluster_pk: str, team_id: str) -> list[Agent]:
+    """Return the agents of a team's cluster by name, including revoked ones."""
+    condition = (agents.c.cluster_pk == cluster_pk) & (agents.c.team_id == team_id)
+    rows = tx.connection.execute(ALL.where(condition).order_by(agents.c.hostname, agents.c.id))
+    return [Agent(*row) for row in rows]
+
+
+def change(tx: Tx, agent_id: str, **values: Any) -> None:
+    """Change fields of an agent."""
+    tx.connection.execute(update(agents).where(agents.c.id == agent_id).values(**values))
+
+
+def _agent(row: Sequence[Any] | None) -> Agent | None:
+    return None if row is None else Agent(*row)

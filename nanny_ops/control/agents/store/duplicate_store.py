@@ -1,0 +1,61 @@
+"""Agents whose identity two machines use, or that report the node of another agent."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from sqlalchemy import bindparam, delete, insert, select, update
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import duplicates
+from nanny_ops.control.db.tables.proxmox import node_claims
+
+_CONTESTED = (node_claims.c.agent_id == duplicates.c.agent_id) & (node_claims.c.state == "contested")
+_CURRENT = (
+    select(duplicates, node_claims.c.holder_id)
+    .select_from(duplicates.outerjoin(node_claims, _CONTESTED))
+    .where(duplicates.c.until.is_(None) | (duplicates.c.until > bindparam("now")))
+)
+_OF_TEAM = _CURRENT.where(duplicates.c.team_id == bindparam("team"))
+
+
+@dataclass(frozen=True)
+class Duplicate:
+    """A duplicate identity; valid before ``until``, or permanently without it."""
+
+    agent_id: str
+    team_id: str
+    since: int
+    until: int | None
+    reason: str
+    #: The agent whose node it reports.
+    holder_id: str | None = None
+
+
+def put(tx: Tx, duplicate: Duplicate) -> None:
+    """Store a duplicate identity, replacing an earlier one."""
+    condition = duplicates.c.agent_id == duplicate.agent_id
+    values = {column.name: getattr(duplicate, column.name) for column in duplicates.c}
+    if not tx.connection.execute(update(duplicates).where(condition).values(**values)).rowcount:
+        tx.connection.execute(insert(duplicates).values(**values))
+
+
+def get_many(tx: Tx, agents: Collection[str], now: int) -> dict[str, Duplicate]:
+    """Return the current duplicates among these agents, by agent; only for agents that were found by team."""
+    rows = tx.connection.execute(_CURRENT.where(duplicates.c.agent_id.in_(agents)), {"now": now})
+    return {row.agent_id: Duplicate(**row._mapping) for row in rows}
+
+
+def of_team(tx: Tx, team_id: str, now: int) -> dict[str, Duplicate]:
+    """Return the current duplicates of a team, by agent."""
+    rows = tx.connection.execute(_OF_TEAM, {"team": team_id, "now": now})
+    return {row.agent_id: Duplicate(**row._mapping) for row in rows}
+
+
+def count(tx: Tx, now: int) -> int:
+    """Return the number of current duplicates in all teams."""
+    return len(tx.connection.execute(_CURRENT, {"now": now}).all())
+
+
+def delete_for_agent(tx: Tx, agent_id: str) -> None:
+    """Delete the duplicate identity of an agent."""
+    tx.connection.execute(delete(duplicates).where(duplicates.c.agent_id == agent_id))

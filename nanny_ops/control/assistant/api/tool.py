@@ -1,0 +1,84 @@
+"""The assistant's tools: list, call, and turn a call into a plan that awaits approval."""
+
+from dataclasses import asdict, dataclass
+from typing import Annotated, Any
+
+from fastapi import Body, Depends, Request
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.assistant import registry
+from nanny_ops.control.assistant.run_state import Context
+from nanny_ops.control.chat.api import turn
+from nanny_ops.control.chat.turn import Question
+from nanny_ops.control.http.access import count_request
+from nanny_ops.control.http.limit import admit
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import reader, state_of
+from nanny_ops.control.support.limit import EXECUTION
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.assistant import ToolCall, ToolInfo, ToolResult
+from nanny_ops.protocol.run import AgentAnswer
+
+router = Router(prefix="/api/tools", tags=["assistant"])
+Arguments = Annotated[
+    dict[str, Any] | None, Body(examples=[{"tags": ["prod"]}], description="See the tool's input_schema")
+]
+REFUSED: dict[int | str, dict[str, Any]] = {
+    404: {"description": "No such tool, or nothing matches the arguments"},
+    409: {"description": "The target's state does not allow it"},
+}
+
+
+@dataclass(frozen=True)
+class Toolbox:
+    """The tools as the sender of a request may use them."""
+
+    request: Request
+    person: Person
+
+    async def tools(self) -> list[ToolInfo]:
+        """Return all tools."""
+        return registry.describe()
+
+    async def call(self, name: str, arguments: dict[str, Any]) -> ToolResult:
+        """Call a tool. Raises NotFound, ValidationFailed, Conflict."""
+        control = state_of(self.request)
+        context = Context(database=control.database, settings=control.settings, clock=control.clock, person=self.person)
+        return await registry.read(context, name, arguments)
+
+    async def propose(self, name: str, arguments: dict[str, Any]) -> AgentAnswer:
+        """Start a run with one call in a new thread, and return its plan. Raises as :meth:`call`, and RateLimited."""
+        control = state_of(self.request)
+        if registry.find(name).execute is None:
+            raise ValidationFailed(f"{name} only reads; call it with POST {router.prefix}/{name}.")
+        await self.call(name, arguments)  # a refusal is the caller's error, not an answer in a thread
+        admit(self.request.scope, control.limits.hit(EXECUTION, "execution", self.person.id))
+        question = Question(text=f"Proposal: {name}", calls=[asdict(ToolCall(tool=name, arguments=arguments))])
+        return await turn.wait(control, self.person, await turn.send(control, self.person, question))
+
+
+async def _toolbox(request: Request) -> Toolbox:
+    person = await reader(request)
+    count_request(request, person.id)
+    return Toolbox(request, person)
+
+
+Tools = Annotated[Toolbox, Depends(_toolbox)]
+
+
+@router.get("")
+async def list_tools(toolbox: Tools) -> list[ToolInfo]:
+    """List the tools, each with the JSON schema of its arguments."""
+    return await toolbox.tools()
+
+
+@router.post("/{name}", responses=REFUSED)
+async def run_tool(name: str, toolbox: Tools, arguments: Arguments = None) -> ToolResult:
+    """Call a tool. Nothing is changed: a tool that is not read-only returns a preview of its actions."""
+    return await toolbox.call(name, arguments or {})
+
+
+@router.post("/{name}/proposals", status_code=201, responses=REFUSED)
+async def create_tool_proposal(name: str, toolbox: Tools, arguments: Arguments = None) -> AgentAnswer:
+    """Store a tool's actions as a run that awaits approval."""
+    return await toolbox.propose(name, arguments or {})

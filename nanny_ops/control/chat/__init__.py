@@ -1,0 +1,1 @@
+"""Conversations: threads, the run that answers a message, and their streams."""

@@ -1,0 +1,96 @@
+"""The stream that triggers a browser's page refresh. It carries no data, so each page checks rights itself."""
+
+import asyncio
+import contextlib
+import contextvars
+from functools import partial
+
+from fastapi import Response
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.events.store import live_store as store
+from nanny_ops.control.http.state import AsPerson, Peer, State, is_still_authorized
+from nanny_ops.control.http.streams import Stream, StreamResponse
+from nanny_ops.errors import RateLimited, Unavailable
+from nanny_ops.protocol.clock import micros
+
+router = make_router()
+#: Browsers of one person; they do not count among the person's streams of the API.
+PER_PERSON = 100
+#: Minimum and maximum seconds between two reads of the logs; a maximum, since audit entries do not wake the bus.
+PAUSE, MAX_PAUSE = 0.2, 0.8
+#: Reads after the last browser has left, so that the next page need not be fetched twice.
+LINGER = 30
+
+
+async def read_changes(control: State, position: tuple[int, ...] = ()) -> store.Changes:
+    """Return the present position, and what has changed since an earlier one."""
+    return await control.database.read(lambda tx: store.after(tx, position, micros(control.clock())))
+
+
+class Watcher:
+    """Reads the logs once for all browsers of this process, as long as there are any."""
+
+    def __init__(self, control: State, position: tuple[int, ...]) -> None:
+        """Follow the logs from a position."""
+        self._control, self._position = control, position
+        self._listeners: dict[Stream, Person] = {}
+        #: When each team last changed; nothing is known from before the start.
+        self._changed: dict[str, int] = {}
+        self._started = self._milliseconds()
+        self.task = asyncio.create_task(self._follow(), context=contextvars.Context())
+
+    def add(self, stream: Stream, person: Person) -> None:
+        """Send a stream the time of the last change, and each change from now on."""
+        self._listeners[stream] = person
+        stream.opening = _frame("start", max(self._changed.get(team, self._started) for team in ("", *person.teams)))
+
+    async def _follow(self) -> None:
+        woken, idle = asyncio.Event(), 0
+        stop = self._control.bus.listen(woken.set)
+        try:
+            while (self._listeners or idle < LINGER) and self._control.phase == "ready":
+                woken.clear()
+                with contextlib.suppress(Unavailable):  # the position stays, so nothing is missed
+                    self._announce(await read_changes(self._control, self._position))
+                idle = 0 if self._listeners else idle + 1
+                await asyncio.sleep(PAUSE)
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(MAX_PAUSE - PAUSE):
+                        await woken.wait()
+        finally:
+            stop()
+            for stream in self._listeners:
+                stream.close()
+
+    def _announce(self, changes: store.Changes) -> None:
+        self._position, at = changes.position, self._milliseconds()
+        self._changed.update(dict.fromkeys(changes.teams, at))
+        for stream, person in list(self._listeners.items()):
+            if self._control.streams.get(stream.client_id) is None:
+                del self._listeners[stream]
+            elif own := [is_state for team, is_state in changes.teams.items() if not team or team in person.teams]:
+                stream.offer(0, _frame("state" if any(own) else "progress", at))
+
+    def _milliseconds(self) -> int:
+        return int(self._control.clock().timestamp() * 1000)
+
+
+@router.get("/live")
+async def stream_changes(visit: AsVisit, person: AsPerson, peer: Peer) -> Response:
+    """Send an event ``change`` whenever something has changed in one of the person's teams."""
+    control, app, owner = visit.control, visit.request.app.state, f"console:{person.id}"
+    position, _ = await read_changes(control)
+    if control.streams.owned(owner) >= PER_PERSON:
+        raise RateLimited("Too many of your consoles are open; close one.", retry_after=60)
+    if not hasattr(app, "watcher") or app.watcher.task.done():
+        app.watcher = Watcher(control, position)
+    stream = control.streams.open(peer, owner, None)
+    control.streams.share(stream, owner, (), ())
+    app.watcher.add(stream, person)
+    return StreamResponse(control.streams, stream, partial(is_still_authorized, visit.request, person))
+
+
+def _frame(scope: str, at: int) -> bytes:
+    return f'event: change\ndata: {{"scope":"{scope}","at":{at}}}\n\n'.encode()

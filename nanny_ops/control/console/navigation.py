@@ -1,0 +1,49 @@
+"""The entries of the sidebar."""
+
+from dataclasses import dataclass
+
+from nanny_ops.control.accounts.principal import Person, Role
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A page, and the role that a person needs in some team to be offered it."""
+
+    group: str
+    label: str
+    url: str
+    icon: str
+    role: Role = "viewer"
+    #: Other addresses that belong to it.
+    related: tuple[str, ...] = ()
+
+    def covers(self, path: str) -> bool:
+        """Return whether a page belongs to this entry."""
+        return path == self.url or (self.url != "/console" and path.startswith((f"{self.url}/", *self.related)))
+
+
+ENTRIES = (
+    Entry("", "Overview", "/console", "overview"),
+    Entry("", "Chat", "/console/chat", "chat"),
+    Entry("Fleet", "Guests", "/console/guests", "lxc"),
+    Entry("Fleet", "Nodes", "/console/nodes", "node"),
+    Entry("Fleet", "Updates", "/console/updates", "download"),
+    Entry("Fleet", "Storage", "/console/storage", "storage"),
+    Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device",)),
+    Entry("Fleet", "Events", "/console/events", "event"),
+    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches", "/console/maintenances")),
+    Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
+    Entry("Work", "Rollouts", "/console/rollouts", "rings"),
+    Entry("Work", "Investigations", "/console/investigations", "search"),
+    Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",)),
+    Entry("Administration", "Scripts", "/console/scripts", "script"),
+    Entry("Administration", "Tokens", "/console/tokens", "key"),
+    Entry("Administration", "Users", "/console/users", "user", "admin"),
+    Entry("Administration", "Settings", "/console/settings", "settings", "admin"),
+    Entry("Administration", "Audit log", "/console/audit", "log", "admin"),
+)
+
+
+def entries_for(person: Person) -> list[Entry]:
+    """Return the entries that a person may open."""
+    return [entry for entry in ENTRIES if person.teams_as(entry.role)]

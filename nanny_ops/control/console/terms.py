@@ -1,0 +1,97 @@
+"""Selections, policies and windows in the words of Proxmox VE."""
+
+import re
+from calendar import day_name
+
+from nanny_ops.control.console.display import duration, plural
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.window import WindowRequest
+
+PROTECTIONS = {
+    "prefer-snapshot": "Snapshot if possible",
+    "require-snapshot": "Snapshot required",
+    "require-backup": "Recent backup required",
+    "none": "None",
+}
+REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
+#: Weekdays by their name in cron, and what cron appends for a week of the month.
+DAYS = {name[:3].lower(): name for name in day_name}
+WEEKS = {"": "", "#1": "first", "#2": "second", "#3": "third", "#4": "fourth"}
+_KINDS = {"host": "hosts", "lxc": "containers", "qemu": "virtual machines"}
+_FIELDS = {
+    "agents": "of agent",
+    "names": "named",
+    "tags": "with tag",
+    "pools": "in pool",
+    "nodes": "on node",
+    "clusters": "in cluster",
+    "os": "with distribution",
+}
+_UPDATES = {"security": "with security updates", "any": "with updates", "unknown": "with unknown updates"}
+_POLICY = {
+    "apply": "Install updates",
+    "dry-run": "Dry run",
+    "security only": "security updates only",
+    "start stopped": "start stopped guests",
+    **{f"reboot {key}": label.lower() for key, label in REBOOTS.items()},
+    **{f"protect {key}": label.lower() for key, label in PROTECTIONS.items()},
+}
+_CRON = re.compile(rf"(\d\d?) (\d\d?) \* \* (\*|(?:{'|'.join(DAYS)})(#[1-4])?(?:,(?:{'|'.join(DAYS)})(?(4)\4))*)")
+
+
+def noun(select: Select) -> str:
+    """Return what one of the selected things is: a guest, a host, or a target if it may be either."""
+    kinds = set(select.kinds or (["host"] if select.agents else []))
+    return "guest" if "host" not in kinds else "host" if kinds == {"host"} else "target"
+
+
+def target(key: str) -> str:
+    """Write ``lxc:101`` as ``Container 101``."""
+    kind, _, vmid = key.partition(":")
+    return f"{_KINDS[kind][:-1]} {vmid}".strip().capitalize() if kind in _KINDS else key
+
+
+def selection(select: Select, kind: str = "") -> str:
+    """Describe what matches all fields; ``kind`` replaces the first word."""
+    kind = kind or " and ".join(_KINDS[name] for name in select.kinds) or f"{noun(select)}s"
+    conditions = _conditions(select)
+    return " ".join([kind.capitalize(), *conditions]) if conditions else f"All {kind}"
+
+
+def exclusion(select: Select) -> str:
+    """Describe what matches any field; empty if nothing is excluded."""
+    return "; ".join([*(_KINDS[name] for name in select.kinds), *(f"those {part}" for part in _conditions(select))])
+
+
+def _conditions(select: Select) -> list[str]:
+    given = [(label, getattr(select, name)) for name, label in _FIELDS.items()]
+    given.append(("with VMID", [*map(str, select.vmids), *select.ranges]))
+    found = [f"{label} {' or '.join(values)}" for label, values in given if values]
+    return [*found, _UPDATES[select.updates]] if select.updates else found
+
+
+def policy(terms: RolloutTerms, *, brief: bool = False) -> list[str]:
+    """Return the mode, the reboot rule and all options but defaults; ``brief`` omits how snapshots expire."""
+    keep, hours = terms.policy.snapshot_keep, terms.policy.snapshot_max_age_hours
+    expiry = {
+        f"snapshot keep {keep}": f"keep {plural(keep or 0, 'snapshot')}",
+        f"snapshot max age hours {hours}": f"snapshots expire after {hours} h",
+    }
+    return [(_POLICY | expiry).get(term, term) for term in terms.describe_policy() if not (brief and term in expiry)]
+
+
+def window(rule: WindowRequest) -> str:
+    """Say when a window opens and for how long; a rule without simple words is quoted."""
+    length = f", for {duration(rule.duration_seconds, exact=True)}" if rule.duration_seconds else ""
+    return f"{_start(rule)} ({rule.time_zone}){length}"
+
+
+def _start(rule: WindowRequest) -> str:
+    if match := _CRON.fullmatch(rule.cron.lower()):
+        days = "day" if match[3] == "*" else ", ".join(DAYS[day[:3]] for day in match[3].split(","))
+        when = f"The {WEEKS[match[4]]} {days} of each month" if match[4] else f"Every {days}"
+        return f"{when} at {int(match[2]):02}:{int(match[1]):02}"
+    if rule.at:
+        return f"Once, at {rule.at}"
+    return f"By the rule {rule.cron or rule.rrule}" if rule.cron or rule.rrule else "By the events of a calendar"

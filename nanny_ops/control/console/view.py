@@ -1,0 +1,129 @@
+"""Rendering: the Jinja2 environment, and what layout and macros know of a request."""
+
+import hmac
+import secrets
+from collections.abc import Mapping
+from contextvars import ContextVar
+from datetime import UTC, tzinfo
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, unquote, urlencode
+from zoneinfo import ZoneInfo
+
+from fastapi import Request
+from fastapi.responses import HTMLResponse
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from nanny_ops import __version__
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.console import asset, display, navigation, terms
+from nanny_ops.control.console.form import FormState
+from nanny_ops.control.http import browser, sub_path
+from nanny_ops.control.http.state import state_of
+from nanny_ops.protocol import units
+
+NOTICE_COOKIE, THEME_COOKIE, ZONE_COOKIE = "nanny_notice", "nanny_theme", "nanny_zone"
+#: Sent by a page that updates itself.
+REFRESH_HEADER = "X-Console-Refresh"
+
+
+class View:
+    """One page while it is rendered; ``view()`` in templates."""
+
+    def __init__(self, request: Request) -> None:
+        """Read the browser's preferences, and consume its pending notice."""
+        self.request = request
+        self.now = getattr(request.state, "began", None) or state_of(request).clock()
+        self.form: FormState = getattr(request.state, "refused", None) or FormState()
+        self.csrf = browser.csrf_token(request)
+        #: The idempotency key of forms that place an order.
+        self.key = secrets.token_hex(8)
+        self.theme = request.cookies.get(THEME_COOKIE, "system")
+        self.zone = zone_of(request)
+        self.notice = _read_notice(request)
+        #: The address that shows this page again; the answer to a form has none.
+        self.source = address_of(request) if request.method == "GET" else ""
+        #: The page that shows an error of one of its forms.
+        self.origin = self.source or getattr(request.state, "origin", "")
+
+    def url(self, path: str = "", /, **changes: object) -> str:
+        """Return this address or another path with changed query parameters; empty ones are left out."""
+        kept = [pair for pair in self.request.query_params.multi_items() if pair[0] not in changes]
+        query = urlencode([(name, value) for name, value in (*kept, *changes.items()) if value])
+        return (path or quote(self.request.scope["path"])) + (f"?{query}" if query else "")
+
+
+def address_of(request: Request) -> str:
+    """Return the path and query of a request."""
+    query = urlencode(request.query_params.multi_items())
+    return quote(request.scope["path"]) + (f"?{query}" if query else "")
+
+
+def zone_of(request: Request) -> tzinfo:
+    """Return the time zone of the browser; UTC without JavaScript."""
+    try:
+        return ZoneInfo(request.cookies[ZONE_COOKIE][:64])
+    except (KeyError, ValueError, OSError, TypeError):
+        return UTC
+
+
+def set_notice(request: Request, text: str) -> None:
+    """Have the next page show a sentence. It is signed, since other ports of this host can set cookies too."""
+    value = quote(display.short(text, 250), errors="replace")
+    browser.set_cookie(request, NOTICE_COOKIE, f"{_sign(request, value)}.{value}", 30)
+
+
+def _read_notice(request: Request) -> str:
+    if NOTICE_COOKIE not in request.cookies or REFRESH_HEADER in request.headers:
+        return ""
+    browser.set_cookie(request, NOTICE_COOKIE, "", 0)
+    signature, _, value = request.cookies[NOTICE_COOKIE].partition(".")
+    return unquote(value) if hmac.compare_digest(signature.encode(), _sign(request, value).encode()) else ""
+
+
+def _sign(request: Request, value: str) -> str:
+    return hmac.digest(browser.csrf_token(request).encode(), value.encode(), "sha256").hex()[:32]
+
+
+def render(request: Request, person: Person | None, name: str, values: Mapping[str, Any]) -> HTMLResponse:
+    """Render a template; the page of a refused form has the status of its error."""
+    view = View(request)
+    token = _VIEW.set(view)
+    try:
+        text = TEMPLATES.get_template(name).render({"person": person, **values})
+    finally:
+        _VIEW.reset(token)
+    text = sub_path.in_page(text, sub_path.prefix_of(state_of(request).settings))
+    error = view.form.error
+    status = getattr(error, "operator_status", error.status) if error else 200
+    return HTMLResponse(text.encode(errors="replace"), status, error.headers if error else None)
+
+
+# Macros find the request here, so that they are compiled once and not imported anew for each page.
+_VIEW: ContextVar[View] = ContextVar("view")
+TEMPLATES = Environment(
+    loader=FileSystemLoader(sorted(Path(__file__).parents[1].glob("*/templates"))),
+    autoescape=True,
+    undefined=StrictUndefined,
+    finalize=lambda value: "" if value is None else value,
+    trim_blocks=True,
+    lstrip_blocks=True,
+    auto_reload=False,
+)
+TEMPLATES.filters.update(
+    ago=lambda at: display.ago(at, _VIEW.get().now),
+    local=lambda at, pattern="%Y-%m-%d %H:%M %Z": at.astimezone(_VIEW.get().zone).strftime(pattern),
+    duration=display.duration,
+    instant=display.instant,
+    number=display.number,
+    plural=display.plural,
+    short=display.short,
+    tone=display.tone,
+    words=display.words,
+    percent=units.percent,
+    release=units.release,
+    size=units.size,
+)
+TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, navigation=navigation.entries_for, version=__version__)
+TEMPLATES.globals["terms"] = terms
+TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -1,0 +1,97 @@
+"""Migrate a database to the newest revision.
+
+Alembic is loaded only if there is something to do: it takes 10 MiB, and most starts find nothing.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from sqlalchemy import Connection, inspect, text
+
+from nanny_ops.control.assistant.store.supply_store import supply_options
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables.account import identities
+from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
+from nanny_ops.control.db.tables.llm_cache import llm_cache
+from nanny_ops.control.db.tables.notification import notification_targets
+from nanny_ops.control.db.tables.patch import patch_batches
+from nanny_ops.control.db.tables.play_report import play_reports
+from nanny_ops.control.db.tables.proxmox import clusters
+from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.db.tables.thread import threads
+
+if TYPE_CHECKING:
+    from alembic.config import Config
+
+MIGRATIONS = Path(__file__).parent / "migrations"
+#: The metadata of all tables: importing the table modules registers them.
+METADATA, *_ = (
+    clusters.metadata,
+    threads,
+    llm_cache,
+    notification_targets,
+    identities,
+    patch_batches,
+    play_reports,
+    supply_options,
+    rollouts,
+    schedules,
+)
+#: PostgreSQL advisory lock that lets one process migrate while others wait.
+MIGRATION_LOCK = 6_102_024
+
+
+def upgrade(database: Database) -> str:
+    """Apply what is missing, in one transaction, and return the newest revision's name."""
+    if current(database) == newest():
+        return newest()
+    from alembic import command
+
+    config = _config()
+    with database.engine.begin() as connection:
+        if not database.sqlite:
+            connection.execute(text("SELECT pg_advisory_xact_lock(:key)"), {"key": MIGRATION_LOCK})
+        config.attributes["connection"] = connection
+        command.upgrade(config, "head")
+    return newest()
+
+
+def newest() -> str:
+    """Return the newest revision's name, with which the name of its file begins."""
+    return max(path.name for path in (MIGRATIONS / "versions").glob("[0-9]*_*.py")).partition("_")[0]
+
+
+def current(database: Database) -> str:
+    """Return the revision the database is at, or an empty string for an empty database."""
+    with database.engine.connect() as connection:
+        if not inspect(connection).has_table("alembic_version"):
+            return ""
+        return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() or ""
+
+
+def is_known_revision(revision: str) -> bool:
+    """Return whether this release can migrate a database of that revision."""
+    from alembic.script import ScriptDirectory
+
+    return any(item.revision == revision for item in ScriptDirectory.from_config(_config()).walk_revisions())
+
+
+def drift(connection: Connection) -> list[str]:
+    """Return the differences between the migrated database and tables.py; empty when they agree."""
+    from alembic.autogenerate import compare_metadata
+    from alembic.migration import MigrationContext
+
+    options = {"include_name": lambda name, *_: not (name or "").startswith(SEARCH_INDEX)}
+    context = MigrationContext.configure(connection, opts=options)
+    return [str(difference) for difference in compare_metadata(context, METADATA)]
+
+
+def _config() -> Config:
+    from alembic.config import Config
+
+    config = Config()
+    config.set_main_option("script_location", str(MIGRATIONS))
+    return config

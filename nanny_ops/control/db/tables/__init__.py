@@ -1,0 +1,1 @@
+"""All tables. They stay together because foreign keys and joins cross features."""

@@ -1,0 +1,62 @@
+"""Notification targets and their queues."""
+
+from sqlalchemy import (
+    JSON,
+    BigInteger,
+    Boolean,
+    Column,
+    ForeignKey,
+    Index,
+    Integer,
+    String,
+    Table,
+    Text,
+    UniqueConstraint,
+)
+
+from nanny_ops.control.db.columns import Id, Instant, Sequence, metadata, team
+
+#: ``sealed`` has the URL and the secret, ``last_seq`` the last event that was read. Nothing is sent before
+#: ``not_before``: the end of the lease while ``claim`` is set, else of a pause.
+notification_targets = Table(
+    "notification_targets",
+    metadata,
+    Column("id", Id, primary_key=True),
+    team(),
+    Column("name", String(64), nullable=False),
+    Column("type", String(16), nullable=False),
+    Column("address", Text, nullable=False),
+    Column("sealed", Text, nullable=False),
+    Column("rules", JSON, nullable=False),
+    Column("events", JSON, nullable=False),
+    Column("enabled", Boolean, nullable=False),
+    Column("created_at", Instant, nullable=False),
+    Column("last_seq", BigInteger, nullable=False),
+    Column("not_before", Instant, nullable=False),
+    Column("claim", String(32), nullable=False),
+    Column("last_sent_at", Instant),
+    Column("last_error", Text, nullable=False),
+    UniqueConstraint("team_id", "name"),
+)
+
+notification_deliveries = Table(
+    "notification_deliveries",
+    metadata,
+    Column("seq", Sequence, primary_key=True),
+    Column("target_id", Id, ForeignKey("notification_targets.id", ondelete="CASCADE"), nullable=False),
+    Column("status", String(16), nullable=False),
+    Column("attempts", Integer, nullable=False),
+    Column("error", Text, nullable=False),
+    Column("created_at", Instant, nullable=False, index=True),
+    Column("sent_at", Instant),
+    Column("message", JSON, nullable=False),
+    Index("ix_notification_deliveries_target_id_status_seq", "target_id", "status", "seq"),
+)
+
+#: What is failing now, for the rule that reports changes of state.
+notification_failures = Table(
+    "notification_failures",
+    metadata,
+    Column("target_id", Id, ForeignKey("notification_targets.id", ondelete="CASCADE"), primary_key=True),
+    Column("subject", String(64), primary_key=True),
+)

@@ -1,0 +1,124 @@
+"""The built-in corpora, which are brought up to date before a corpus is read."""
+
+import asyncio
+import hashlib
+import re
+import uuid
+from collections.abc import Collection, Iterable
+from datetime import datetime
+from functools import cache, partial
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.documents import corpus
+from nanny_ops.control.documents.corpus_text import Parsed, parse
+from nanny_ops.control.documents.store import corpus_store as store
+from nanny_ops.control.documents.store.corpus_store import CorpusRow
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations.trigger import SCHEDULE
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.playbooks.catalogue import META, shipped_directory
+from nanny_ops.diagnosis.probes import PROBES
+from nanny_ops.diagnosis.rule import Rule, load_rules
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.package_list import plain
+
+#: Investigations that one transaction indexes.
+BATCH_SIZE = 100
+_ONLY_VALUES = re.compile(r"(?:\{\w+\}|[ :;,()])*")
+ACRONYMS = frozenset({"aaaa", "cpu", "dns", "io", "mtu", "nic", "oom", "pve", "zfs"})
+
+
+async def refresh(database: Database, teams: Collection[str], now: datetime) -> None:
+    """Index what is missing in the built-in corpora of these teams."""
+    await asyncio.to_thread(_shipped)  # the first call parses all rules, which writes must not wait for
+    for team_id in teams:
+        while await database.read(partial(_is_stale, team_id=team_id)):
+            await database.write(partial(_update, team_id=team_id, now=now))
+
+
+def runbook(rule: Rule) -> str:
+    """Return a rule as Markdown, with names in capitals for the values that an investigation fills in."""
+    name = " ".join(word.upper() if word in ACRONYMS else word for word in rule.name.split("-"))
+    parts = [
+        f"# {name[0].upper()}{name[1:]}",
+        f"{rule.title}.",
+        _list("Signs", (item.say for item in rule.supporting if not _ONLY_VALUES.fullmatch(item.say))),
+        _list("Less likely if", (item.say for item in rule.against)),
+        _list("What to do", (step.do for step in rule.plan)),
+        _list("Do not", rule.never),
+        f"An investigation checks {PROBES[rule.probe].subject} for this (rule `{rule.name}`).",
+    ]
+    return re.sub(r"\{(\w+)\}", lambda found: found[1].upper(), "\n\n".join(filter(None, parts))) + "\n"
+
+
+def incident(tx: Tx, operation: Operation) -> str:
+    """Return an investigation as Markdown."""
+    agent, diagnosis = agents.find(tx, operation.agent_id), investigation.diagnosis_of(operation)
+    place = f"{operation.target} on {agent.hostname if agent else operation.agent_id}"
+    when = stamp_micros(operation.finished_at or operation.updated_at)
+    parts = [
+        f"# {_line(operation.request['issue'])}",
+        f"Investigation {operation.id} of {_line(place)}: {operation.outcome or operation.status} at {when}.",
+    ]
+    if diagnosis is None:
+        parts.append(_line((operation.result or {}).get("resolution") or operation.reason))
+    else:
+        parts += [
+            f"Root cause ({diagnosis.confidence.lower()} confidence): {_line(diagnosis.root_cause)}",
+            _list("Evidence", (line for cause in diagnosis.causes for line in cause.evidence)),
+            _list("Plan", diagnosis.resolution_plan.splitlines()),
+            _list("Recent changes", diagnosis.recent_changes),
+        ]
+    return "\n\n".join(filter(None, parts)) + "\n"
+
+
+def _line(text: str) -> str:
+    return plain(" ".join(text.split()))
+
+
+def _list(label: str, items: Iterable[str]) -> str:
+    lines = "\n".join(f"- {_line(item)}" for item in items if item.strip())
+    return lines and f"{label}:\n\n{lines}"
+
+
+@cache
+def _shipped() -> dict[str, list[Parsed]]:
+    folder = shipped_directory()
+    playbooks = [
+        f"# Playbook {file.name.removesuffix(META)}\n\n```yaml\n{file.read_text('utf-8')}```\n"
+        for file in (sorted(folder.glob(f"*{META}")) if folder else ())
+    ]
+    runbooks = map(runbook, load_rules())
+    return {"runbooks": list(map(parse, runbooks)), "playbooks": list(map(parse, playbooks)), "incidents": []}
+
+
+def _digest(name: str) -> str:
+    return hashlib.sha256("".join(parsed.sha256 for parsed in _shipped()[name]).encode()).hexdigest()
+
+
+def _is_stale(tx: Tx, team_id: str) -> bool:
+    rows = {row.slug: row for row in store.of_teams(tx, [team_id])}
+    if any(name not in rows or rows[name].digest != _digest(name) for name in corpus.BUILT_IN):
+        return True
+    incidents = rows["incidents"]
+    return bool(store.unindexed_investigations(tx, incidents, SCHEDULE, 1) or store.moved_investigations(tx, incidents))
+
+
+def _update(tx: Tx, team_id: str, now: datetime) -> None:
+    corpus.lock(tx, team_id)
+    rows = {row.slug: row for row in store.of_teams(tx, [team_id])}
+    for name, description in corpus.BUILT_IN.items():
+        if name not in rows:
+            rows[name] = CorpusRow(f"corpus-{uuid.uuid4()}", team_id, name, name, description, {}, micros(now), 0)
+            store.add(tx, rows[name])
+        if (row := rows[name]).digest != _digest(name):
+            store.remove_documents(tx, row.id, source="shipped")
+            for parsed in _shipped()[name]:
+                corpus.index(tx, row.id, parsed, "shipped", micros(now))
+            store.change(tx, row.id, digest=_digest(name), version=row.version + 1)
+    incidents = rows["incidents"]
+    for document_id in store.moved_investigations(tx, incidents):
+        store.remove_documents(tx, incidents.id, id=document_id)
+    for order in store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
+        corpus.index(tx, incidents.id, parse(incident(tx, order)), "investigation", order.updated_at, order.id)

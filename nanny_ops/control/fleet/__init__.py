@@ -1,0 +1,1 @@
+"""Clusters, nodes, guests and storages as agents report them, with their usage and patch status."""

@@ -1,0 +1,62 @@
+"""List and show the snapshots and backups that orders made; :mod:`.prune` removes them."""
+
+from datetime import timedelta
+from typing import Annotated, Any
+
+from fastapi import Query
+
+from nanny_ops.control.fleet import snapshot as service
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
+from nanny_ops.control.http.page import IdPrefix, Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.operation import parse_vmid
+from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
+
+router = Router(prefix="/api/snapshots", tags=["snapshots"])
+MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such snapshot"}}
+
+
+@router.get("")
+async def list_snapshots(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
+    vmid: Annotated[str | None, Query(max_length=64, description="Only those of guests with this VMID.")] = None,
+    agent_id: Annotated[
+        str, Query(max_length=64, description="Only those that this agent made, or whose guests it reports.")
+    ] = "",
+    cluster: Annotated[str, Query(max_length=255, description="Only those in this cluster, by id or name.")] = "",
+    operation_id: Annotated[str, Query(max_length=64, description="Only those that this order made, by its id.")] = "",
+    kind: Annotated[SnapshotKind | None, Query(description="Only snapshots or only backups.")] = None,
+    state: Annotated[SnapshotState | None, Query(description="Only those of this state.")] = None,
+    older_than_hours: Annotated[int | None, Query(ge=0, le=87_600, description="Only those older than this.")] = None,
+    past: Annotated[bool, Query(description="Include those that are removed or gone.")] = False,
+    id_prefix: IdPrefix = "",
+) -> Listed[SnapshotRow]:
+    """List existing snapshots and backups made by orders, or with the prefix of nanny-ops, newest first."""
+    now = control.clock()
+    before = None if older_than_hours is None else micros(now - timedelta(hours=older_than_hours))
+    wanted = Filter(
+        guest_id=guest_id,
+        vmid=parse_vmid(vmid),
+        agent_id=agent_id,
+        cluster=cluster,
+        operation_id=operation_id,
+        kind=kind or "",
+        states=(state,) if state else () if past else EXISTING_STATES,
+        before=before,
+        id_prefix=id_prefix,
+    )
+    found, total = await control.database.read(
+        lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, now)
+    )
+    return paging.of(found, total)
+
+
+@router.get("/{snapshot_id}", responses=MISSING)
+async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
+    """Show a snapshot or backup: the order that made it, whether it exists, and the age of this information."""
+    return await control.database.read(lambda tx: service.show(tx, person, snapshot_id, control.clock()))

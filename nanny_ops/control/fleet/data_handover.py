@@ -1,0 +1,179 @@
+"""Move the data of an agent to the cluster that it joins, or to the new agent after its machine was enrolled again.
+
+Outside a cluster, nodes and guests belong to the agent that reports them, so a machine that is enrolled again would
+have each guest twice. The new agent takes over the data of the old one, by the rules of :func:`is_same_machine`.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import fact_store as facts
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import snapshot_store as snapshots
+from nanny_ops.control.fleet.store import storage_store as storages
+from nanny_ops.control.fleet.store import task_store as tasks
+from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.fleet.store.proxmox_store import Node
+from nanny_ops.control.patching.store import hold_store as package_exception
+from nanny_ops.control.patching.store import package_store as package
+from nanny_ops.protocol.enrollment import OFFLINE_AFTER
+
+SECOND = 1_000_000
+#: Seconds without a report (two readings) after which an identity counts as replaced, if no certificate proves it.
+QUIET = 60
+#: The certificate that identifies a cluster, or a node outside one.
+AUTHORITY = "pve-root-ca.pem"
+
+
+@dataclass(frozen=True)
+class Machine:
+    """A node outside a cluster; ``authority`` is the fingerprint of its root CA, empty if unknown."""
+
+    name: str
+    ip: str
+    authority: str
+
+    def may_be(self, other: "Machine") -> bool:
+        """Return whether a node of the same name has this address, and no other root CA."""
+        return bool(self.ip) and self.ip == other.ip and len({self.authority, other.authority} - {""}) < 2
+
+
+def machine(node: Node) -> Machine:
+    """Return the identity of a stored node."""
+    return Machine(node.name, node.ip, authority(node.body))
+
+
+def authority(body: Mapping[str, Any]) -> str:
+    """Return the fingerprint of the root CA in a node's body, empty if it has none."""
+    found = [
+        certificate.get("fingerprint")
+        for certificate in body.get("certificates") or ()
+        if certificate.get("file") == AUTHORITY
+    ]
+    return str(found[0] or "") if found else ""
+
+
+def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: int, at: int) -> bool:
+    """Check whether an agent replaces a former one whose node has the same name.
+
+    A revoked agent is replaced unless it is known to be another machine. A silent one must have the same address or
+    root CA. One that reported recently may be a second machine of that name: it must have been silent ``since`` the
+    new agent came, with the same address and root CA; if the CA is unknown, it must have missed two readings.
+    """
+    same_place = other.ip == own.ip
+    same_ca = bool(own.authority) and other.authority == own.authority
+    other_ca = bool(own.authority and other.authority) and not same_ca
+    if former is None or former.status == "revoked":
+        return same_place or not other_ca
+    last_seen = former.last_seen or 0
+    if at - last_seen > OFFLINE_AFTER * SECOND:
+        return same_place or same_ca
+    is_quiet = same_ca or (not other_ca and at - last_seen >= QUIET * SECOND)
+    return bool(own.ip) and same_place and last_seen <= since and is_quiet
+
+
+def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: int) -> None:
+    """Move data of earlier identities of the same machine to an agent outside a cluster."""
+    for node in store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
+        former = agents.find(tx, node.scope)
+        if is_same_machine(former, machine(node), own, _last_active_at(tx, agent_id), at):
+            _move_packages(tx, former, agents.find(tx, agent_id))
+            merge_scope(tx, node.scope, agent_id, None)
+
+
+def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
+    """Move data of former agents on the same node of a cluster, where the node's name identifies the machine.
+
+    Agents that have reported since the new one came keep theirs.
+    """
+    for last in inventory.reporters_on(tx, scope, node, except_agent=agent_id):
+        former = agents.find(tx, last.agent_id)
+        if former is not None and (
+            former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
+        ):
+            _move_packages(tx, former, agents.find(tx, agent_id))
+            inventory.delete_reporter(tx, former.id)
+
+
+def hand_over(tx: Tx, former: Agent, at: int) -> None:
+    """Move data of a revoked agent to the agent that its machine was enrolled as since, if there is one."""
+    for other in store.nodes_in(tx, former.id):
+        for node in store.standalone_nodes(tx, former.team_id, other.name, except_agent=former.id):
+            successor = agents.find(tx, node.scope)
+            is_active = successor is not None and successor.status != "revoked"
+            if is_active and is_same_machine(former, machine(other), machine(node), at, at):
+                _move_packages(tx, former, successor)
+                merge_scope(tx, former.id, node.scope, None)
+                return
+
+
+def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
+    """Take a node from an agent, and return what it has taken over from the node's holder."""
+    agent, holder = agents.find(tx, agent_id), agents.find(tx, holder_id)
+    if agent is None or holder is None:
+        return
+    if holder.cluster_pk is None:
+        if store.known_node(tx, holder.id, node) is None:
+            _move_packages(tx, agent, holder)
+            merge_scope(tx, agent.id, holder.id, None)
+    elif any(last.agent_id == agent.id for last in inventory.reporters_on(tx, holder.cluster_pk, node, holder.id)):
+        _move_packages(tx, agent, holder)
+        inventory.delete_reporter(tx, agent.id)
+        store.join(tx, agent.id, None)
+
+
+def is_same_host(one: Agent, other: Agent) -> bool:
+    """Check whether two agents were enrolled with the same host name, apart from its domain."""
+    return one.hostname.partition(".")[0].lower() == other.hostname.partition(".")[0].lower()
+
+
+def _last_active_at(tx: Tx, agent_id: str) -> int:
+    """Return the time of an agent's last report, or of its enrolment."""
+    agent, last = agents.find(tx, agent_id), inventory.reporter(tx, agent_id)
+    return max(agent.created_at if agent else 0, last.heard_at if last else 0)
+
+
+def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> None:
+    """Move package data to another agent, unless the two run on different machines.
+
+    Package data of a revoked agent is not trusted and dropped; exceptions were added by users and are kept.
+    """
+    if former is None or successor is None or not is_same_host(former, successor):
+        return
+    if former.status != "revoked":
+        package.inherit(tx, former.id, successor.id)
+        upkeep.inherit(tx, former.id, successor.id)
+    package_exception.inherit(tx, former.id, successor.id)
+
+
+def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
+    """Assign an agent to a cluster, or to none; its package data moves with it.
+
+    The guests stay with the cluster; its reporting agent decides whether they are gone.
+    """
+    former = store.cluster_of(tx, agent_id)
+    if former == cluster_pk:
+        return
+    store.join(tx, agent_id, cluster_pk)
+    if former is not None:
+        upkeep.follow(tx, former, cluster_pk or agent_id, agent_id)
+
+
+def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
+    """Move all data of one scope into another; data that every report repeats is dropped instead."""
+    store.rescope(tx, old, new, cluster_pk)
+    snapshots.rescope(tx, old, new)
+    upkeep.rescope(tx, old, new)
+    if inventory.scope(tx, old) is None:
+        return
+    usage.move(tx, old, new)
+    tasks.rescope(tx, old, new, cluster_pk)
+    storages.drop_scope(tx, old)
+    facts.drop_scope(tx, old)
+    inventory.delete_scope(tx, old)

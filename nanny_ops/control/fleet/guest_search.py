@@ -1,0 +1,173 @@
+"""Find guests by words and filters, with the state of their updates."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from typing import Any, Literal, NamedTuple
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import series, usage
+from nanny_ops.control.fleet.patch_status import Assessment
+from nanny_ops.control.fleet.store import guest_search_store as store
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
+from nanny_ops.control.support.validators import tags
+
+UNKNOWN = "unknown"
+Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
+_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), upkeep.NONE_PENDING, "unknown", "")
+
+
+class Entry(NamedTuple):
+    """A guest as lists show it."""
+
+    guest: GuestSummary
+    status: str
+    cluster: str
+    tags: Sequence[str]
+    distribution: str
+    upkeep: Assessment
+
+    @property
+    def version(self) -> str:
+        """Return the version of the distribution, if a check has found it."""
+        return _system(self.upkeep).get("version", "")
+
+    @property
+    def updates(self) -> Updates:
+        """Return its patch status as one keyword; empty for a template."""
+        return "" if self.guest.template else updates_of(self.upkeep)
+
+
+@dataclass(frozen=True)
+class GuestQuery:
+    """Filter and sort order for guests; each word of ``q`` must occur somewhere."""
+
+    q: str = ""
+    tag: str = ""
+    node: str = ""
+    cluster: str = ""
+    distribution: str = ""
+    status: str = ""
+    updates: Updates = ""
+    sort: Literal["", "name", "node", "status", "updates"] = ""
+
+    @property
+    def needs_updates(self) -> bool:
+        """Return whether it filters or sorts by updates."""
+        return bool(self.updates) or self.sort == "updates"
+
+
+SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
+    "name": lambda entry: entry.guest.name.casefold(),
+    "node": lambda entry: entry.guest.node,
+    "status": lambda entry: entry.status,
+    "updates": lambda entry: (-entry.upkeep.waits.security, -entry.upkeep.waits.count, entry.updates != UNKNOWN),
+}
+
+
+def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
+    """Return all guests of a person's teams by VMID.
+
+    Reading their updates doubles the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
+    """
+    guests = selection.guest_summaries(tx, person.teams)
+    mute = upkeep.unreported(tx, guests, now)
+    assessed = upkeep.assess(tx, (), guests, mute, now) if rated else {}
+    checked = {} if rated else store.distributions(tx, person.teams)
+    clusters, systems = proxmox.names(tx, person.teams, "cluster"), selection.systems(tx, person.teams)
+    split_tags, entries = cache(lambda text: sorted(tags(text))), []
+    for guest in guests:
+        found = assessed.get(guest.id, _NOT_READ)
+        status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
+        seen = _system(found).get("id") if rated else checked.get((guest.scope, f"{guest.kind}:{guest.vmid}"))
+        distribution = seen or systems.get(guest.id) or _distribution(guest)
+        cluster = clusters.get(guest.cluster_pk or "", "")
+        entries.append(Entry(guest, status, cluster, split_tags(guest.tags), distribution, found))
+    return entries
+
+
+def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
+    """Return guests with their updates."""
+    guests = [entry.guest for entry in entries]
+    assessed = upkeep.assess(tx, (), guests, upkeep.unreported(tx, guests, now), now)
+    return [entry._replace(upkeep=assessed[entry.guest.id]) for entry in entries]
+
+
+def _system(found: Assessment) -> dict[str, str]:
+    return found.kept.body.get("system") or {}
+
+
+def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, float | None]]:
+    """Return the used fractions of CPU and memory by id, for the running guests of a page."""
+    running = [entry.guest for entry in entries if entry.status == "running"]
+    reporters = inventory.reporters_by_agent(tx, {guest.reported_by for guest in running}).values()
+    readings = {(row.agent_id, row.scope): series.unpack(row.usage) for row in reporters if row.usage}
+    found = {}
+    for guest in running:
+        last, key = readings.get((guest.reported_by, guest.scope)), usage.guest_key(guest.kind, guest.vmid)
+        if last is not None and key in last.keys:
+            values = last.at(last.keys.index(key))
+            used, total = values.get("mem"), values.get("maxmem")
+            found[guest.id] = values.get("cpu"), used / total if total and used is not None else None
+    return found
+
+
+def updates_of(found: Assessment) -> Updates:
+    """Return the patch status of a guest or host as one keyword."""
+    return "security" if found.state == "pending" and found.waits.security else found.state
+
+
+def _distribution(guest: GuestSummary) -> str:
+    """Return what Proxmox VE knows; for a virtual machine its type names only the kernel."""
+    if guest.kind == "lxc":
+        return guest.ostype or UNKNOWN
+    return "windows" if guest.ostype.startswith("w") else UNKNOWN
+
+
+def find(entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
+    """Return the guests that match; unless another sort order is given, an exact name or VMID comes first."""
+    found = [entry for entry in entries if _passes(entry, query)]
+    if words := set(query.q.casefold().split()):
+        found = [entry for entry in found if all(map(_text(entry).__contains__, words))]
+        found.sort(key=lambda entry: words.isdisjoint((entry.guest.name.casefold(), str(entry.guest.vmid))))
+    return sorted(found, key=SORT_KEYS[query.sort]) if query.sort else found
+
+
+def choices(entries: Sequence[Entry], query: GuestQuery) -> dict[str, list[str]]:
+    """Return the values of each filter; the chosen one is among them even if no guest has it."""
+    found = {
+        "tag": {tag for entry in entries for tag in entry.tags},
+        "node": {entry.guest.node for entry in entries},
+        "cluster": {entry.cluster for entry in entries},
+        "distribution": {entry.distribution for entry in entries},
+        "status": {"running", "stopped", UNKNOWN} | {entry.status for entry in entries},
+    }
+    return {name: sorted((values | {getattr(query, name)}) - {""}) for name, values in found.items()}
+
+
+def _passes(entry: Entry, query: GuestQuery) -> bool:
+    return (
+        (not query.tag or query.tag.lower() in entry.tags)
+        and query.node in ("", entry.guest.node)
+        and query.cluster in ("", entry.cluster)
+        and query.distribution in ("", entry.distribution)
+        and query.status in ("", entry.status)
+        and (
+            not query.updates
+            or query.updates == entry.updates
+            or (query.updates == "reboot" and bool(entry.upkeep.brief["restart_required"]))
+        )
+    )
+
+
+def _text(entry: Entry) -> str:
+    guest = entry.guest
+    place = f"{guest.node} {entry.cluster} {guest.pool or ''}"
+    return f"{guest.name} {guest.vmid} {guest.tags} {place} {entry.distribution}".casefold()

@@ -1,0 +1,55 @@
+"""The operating system of a guest, or why it is unknown: for virtual machines only the guest agent reports it."""
+
+import re
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import fact_store as facts
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.protocol.guest import agent_lacks
+
+#: Section of a report with data of guest agents.
+SECTION = "guest.agent"
+_PATH = re.compile(r"/vms/\d+")
+
+
+def system_names(guest: Guest) -> list[str]:
+    """Return names of a guest's system, most specific first; a virtual machine without a type is ``other``."""
+    if guest.kind == "lxc":
+        return [guest.ostype] if guest.ostype else []
+    guest_agent = guest.body.get("guest_agent") or {}
+    identity, version = guest_agent.get("os_id", ""), guest_agent.get("os_version", "")
+    found = f"{identity}:{version}" if identity and version else identity
+    return [*([found] if found else []), guest.ostype or "other"]
+
+
+def unknown_reason(tx: Tx, guest: Guest) -> str:
+    """Explain why the system of a virtual machine is unknown, and what to do."""
+    return f"The operating system of virtual machine {guest.vmid} is not known yet. {_reason(tx, guest)}"
+
+
+def reason(line: facts.Fact, guest: Guest) -> str:
+    """Return why a section is missing for a guest; a reason for all guests may contain the path of another one."""
+    if line.state != "forbidden":
+        return line.reason
+    if line.section == SECTION:
+        return agent_lacks(line.privilege, guest.vmid)
+    return _PATH.sub(f"/vms/{guest.vmid}", line.reason)
+
+
+def _reason(tx: Tx, guest: Guest) -> str:
+    line, guest_agent = _line(tx, guest), guest.body.get("guest_agent") or {}
+    if guest.status != "running":
+        return "Its guest agent reports it while the machine runs; start the machine first."
+    if line is not None and line.state == "forbidden":
+        return agent_lacks(line.privilege, guest.vmid)
+    if guest_agent.get("reason"):
+        return str(guest_agent["reason"])
+    return "Its guest agent is queried every few minutes; try again later."
+
+
+def _line(tx: Tx, guest: Guest) -> facts.Fact | None:
+    """Return the fact about the guest agent; one for this guest takes precedence over one for all guests."""
+    name = f"{guest.kind}/{guest.vmid}"
+    lines = facts.for_objects(tx, guest.scope, guest.reported_by, [name], {"guest"})
+    found = [line for line in lines if line.section == SECTION]
+    return next((item for item in found if item.object), found[0] if found else None)

@@ -1,0 +1,32 @@
+"""Pending updates of hosts and guests for Prometheus."""
+
+from collections.abc import Iterable
+
+from nanny_ops.control.fleet.exposition import written
+from nanny_ops.protocol.upkeep import UpkeepRow
+
+HELP = {
+    "nanny_updates_state": "Whether a host or guest is up_to_date, has updates pending, or is unknown.",
+    "nanny_updates_pending": "Packages to update; absent if that is unknown.",
+    "nanny_security_updates_pending": "Security updates among them, also held ones; absent if that is unknown.",
+}
+
+
+def exposition(rows: Iterable[UpkeepRow]) -> bytes:
+    """Return the metrics in the text format; ``key`` is our id, which keeps targets with equal names apart."""
+    lines: dict[str, list[str]] = {name: [] for name in HELP}
+    for row in rows:
+        labels = written(
+            id=f"node/{row.name}" if row.vmid is None else row.target.replace(":", "/"),
+            name=row.name,
+            cluster=row.cluster_name or row.node,
+            key=row.guest_id or row.agent_id or "",
+        )
+        lines["nanny_updates_state"].append(f"{labels},{written(state=row.state)}}} 1")
+        for name, count in (("nanny_updates_pending", row.pending), ("nanny_security_updates_pending", row.security)):
+            if count or (count == 0 and row.state != "unknown"):
+                lines[name].append(f"{labels}}} {count}")
+    return "".join(
+        f"# HELP {name} {HELP[name]}\n# TYPE {name} gauge\n" + "".join(f"{name}{{{line}\n" for line in samples)
+        for name, samples in lines.items()
+    ).encode()

@@ -1,0 +1,345 @@
+"""Patch status of targets: pending updates, required reboots, and end of support.
+
+Every dry run and patch updates it, including scheduled scans. A target that was never scanned, or not recently, is
+unknown and never up to date; neither is one on which an order has left a security fix uninstalled.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import reporting_agents_store as reporting_agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.fleet import end_of_life
+from nanny_ops.control.fleet.end_of_life import EndOfLife
+from nanny_ops.control.fleet.store import patch_status_store as store
+from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import package
+from nanny_ops.patch_scripts.distribution import named, script_for
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import PatchReport, System
+from nanny_ops.protocol.upkeep import UpkeepRow, UpkeepState
+
+DAY = 86_400_000_000
+#: Microseconds after which the result of a scan is stale.
+STALE = 7 * DAY
+#: Keys of a report that are stored, and the maximum length of each list among them.
+RESTART_FIELDS, MAX_ITEMS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest"), 100
+#: Maximum targets examined for one response.
+MAX_ROWS = 100_000
+NONE_PENDING = Pending(0, 0, 0)
+AnyGuest = inventory.Guest | selection.GuestSummary | selection.ListedGuest
+#: As released: programs may compare it.
+NEVER = "Nobody has looked yet."
+REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
+SILENT = "The agent that scanned it last, on {}, is silent."
+UNREPORTED = "No agent reports it now."
+
+
+@dataclass(frozen=True, kw_only=True)
+class TargetFilter:
+    """Filter for targets; None and an empty string match everything."""
+
+    state: str = ""
+    support: str = ""
+    security: bool | None = None
+    restart: bool | None = None
+
+
+@dataclass(frozen=True)
+class _Lookup:
+    """The data for the rows of one response."""
+
+    upkeep: Mapping[tuple[str, str], Upkeep]
+    pending: Mapping[tuple[str, str], Pending]
+    #: The agents that scanned, by id.
+    agents: Mapping[str, Agent]
+    silent: Collection[str]
+    now: datetime
+    instant: int
+    #: The version of Proxmox VE, by the ``target`` of the hosts that are nodes.
+    proxmox: Mapping[str, str]
+    #: The support status of each distinct system, computed once.
+    _ends: dict[System | None, EndOfLife] = field(default_factory=dict)
+
+    def support(self, system: System | None) -> EndOfLife:
+        """Return until when a system is supported."""
+        if system not in self._ends:
+            self._ends[system] = end_of_life.get_status(system, self.now.date())
+        return self._ends[system]
+
+
+class Assessment(NamedTuple):
+    """The patch status of a target, by which lists are filtered and sorted."""
+
+    kept: Upkeep
+    waits: Pending
+    state: UpkeepState
+    why: str
+    #: The version of Proxmox VE if the target is a node.
+    proxmox: str | None = None
+
+    @property
+    def system(self) -> System | None:
+        """Return the system whose support counts: Proxmox VE on a node, else what the last check found."""
+        found = System(**self.kept.body["system"]) if self.kept.body.get("system") else None
+        return end_of_life.supported_as(found, self.proxmox, self.kept.body.get("kernel_running", ""))
+
+    @property
+    def left(self) -> str:
+        """Return a sentence on the security fixes that orders have left uninstalled; empty if there are none."""
+        return str(self.kept.body.get("not_installed", "")) if self.waits.count else ""
+
+    @property
+    def pending(self) -> int | None:
+        """Return the number of pending updates; None if the target was never scanned."""
+        return self.waits.count if self.kept.looked_at is not None else None
+
+    @property
+    def security(self) -> int | None:
+        """Return how many of them are security fixes, None where that is not known."""
+        if self.kept.looked_at is None or self.waits.undecided:
+            return None
+        return self.waits.security or (None if self.kept.is_inconclusive else 0)
+
+    @property
+    def brief(self) -> dict[str, Any]:
+        """Return the fields that lists of hosts and of guests share."""
+        restart = self.kept.body.get("reboot_required")
+        return {"pending": self.pending, "security": self.security, "restart_required": restart}
+
+
+def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
+    """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
+    before = _before(tx, operation)
+    succeeded = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
+    problem = "" if succeeded else f"{operation.outcome}: {operation.reason}"[:1000]
+    left = package.describe_left(tx, operation.agent_id, operation.target)
+    body = {**before.body, **_report_fields(report), "not_installed": left}
+    after = replace(before, tried_at=micros(now), trouble=problem, body=body)
+    if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
+        after = replace(after, trouble=before.trouble)
+    if is_complete:
+        after = replace(after, looked_at=micros(now), operation_id=operation.id, agent_id=operation.agent_id)
+    store.put(tx, after)
+    _emit_restart(tx, operation, before, after, now)
+
+
+def page(
+    tx: Tx, person: Person, wanted: TargetFilter, limit: int, offset: int, now: datetime
+) -> tuple[list[UpkeepRow], int]:
+    """Return a page of targets in a person's teams, the worst first, and the total.
+
+    These are hosts with an agent, and guests that are not templates.
+    """
+    enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
+    hosts = [item for item in enrolled if item.status != "revoked"]
+    guests = selection.listed_guests(tx, person.teams)
+    needs_reports = bool(wanted.support) or wanted.restart is not None
+    kept = store.of_teams(tx, person.teams) if needs_reports else store.without_reports(tx, person.teams)
+    known = _known(tx, kept, store.pending(tx, person.teams), enrolled, now)
+    mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
+    targets: list[Agent | AnyGuest] = [*hosts, *guests]
+    assessed = ((_assess(known, _key(item), unknown=item.id in mute), item) for item in targets)
+    if wanted != TargetFilter():
+        assessed = (pair for pair in assessed if _matches(pair[0], wanted, known))
+    found = sorted((*_severity(*pair), position, pair[1]) for position, pair in enumerate(assessed))
+    shown = [item for *_, item in found[offset : offset + limit]]
+    if not needs_reports:
+        known = replace(known, upkeep=store.get_many(tx, person.teams, [_key(item) for item in shown]))
+    clusters = inventory.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
+    rows = [_row(_assess(known, _key(item), unknown=item.id in mute), item, known, clusters) for item in shown]
+    return rows, len(found)
+
+
+def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[str, dict[str, Any]]:
+    """Return the patch status of each guest for lists, by our id."""
+    return {
+        key: {"upkeep": {"state": found.state, **found.brief, "looked_at": stamp_micros(found.kept.looked_at)}}
+        for key, found in assess(tx, (), guests, unreported(tx, guests, now), now).items()
+    }
+
+
+def assess(
+    tx: Tx, hosts: Sequence[Agent], guests: Sequence[AnyGuest], mute: Collection[str], now: datetime
+) -> dict[str, Assessment]:
+    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`."""
+    if not (hosts or guests):
+        return {}
+    teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
+    keys = {item.id: _key(item) for item in hosts} | {item.id: _key(item) for item in guests}
+    scopes, targets = ({key[part] for key in keys.values()} for part in (0, 1))
+    # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
+    pending = store.pending(tx, teams, scopes, targets if len(keys) <= store.MAX_KEYS_PER_QUERY else None)
+    known = _known(tx, store.get_many(tx, teams, keys.values()), pending, hosts, now)
+    unknown = {item.id for item in guests if item.id in mute}
+    unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
+    return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
+
+
+def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
+    """Return what a target runs: the system and version that a scan found, followed by what is ``reported``.
+
+    Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
+    either. If the VMID was reused by a guest that reports another system, the old scan is ignored.
+    """
+    kept = store.find(tx, agent.cluster_pk or agent.id, target_key(agent.id, target))
+    system = System(**kept.body["system"]) if kept and kept.body.get("system") else System()
+    same = not named(reported) or script_for([system.id])[0] == script_for(reported)[0]
+    return [f"{system.id}:{system.version}", *reported] if system.id and same else list(reported)
+
+
+def scanned_by(kept: Upkeep | None, known: Mapping[str, Agent]) -> Agent | None:
+    """Return the agent that last scanned a target; None if there is none, or it is unknown."""
+    return known.get(kept.agent_id or "") if kept is not None else None
+
+
+def _known(
+    tx: Tx,
+    kept: Mapping[tuple[str, str], Upkeep],
+    pending: Mapping[tuple[str, str], Pending],
+    read_before: Sequence[Agent],
+    now: datetime,
+) -> _Lookup:
+    scanners = {item.id: item for item in read_before}
+    scanners |= agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
+    silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
+    versions = selection.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
+    proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
+    return _Lookup(kept, pending, scanners, silent, now, micros(now), proxmox)
+
+
+def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
+    """Return the guests that no agent reports now."""
+    return reporting_agents.unreported_ids(tx, "guest", guests, micros(now)) | {
+        item.id for item in guests if item.unknown_since is not None
+    }
+
+
+def _before(tx: Tx, operation: Operation) -> Upkeep:
+    scope, target = place(tx, operation)
+    return store.find(tx, scope, target) or Upkeep(scope=scope, target=target, team_id=operation.team_id)
+
+
+def place(tx: Tx, operation: Operation) -> tuple[str, str]:
+    """Return the key of an operation's target."""
+    agent = agents.find(tx, operation.agent_id)
+    scope = (agent.cluster_pk if agent else None) or operation.agent_id
+    return scope, target_key(operation.agent_id, operation.target)
+
+
+def _report_fields(report: PatchReport | None) -> dict[str, Any]:
+    if report is None:
+        return {}
+    fields: dict[str, Any] = {name: getattr(report, name) for name in RESTART_FIELDS}
+    fields = {name: value[:MAX_ITEMS] if isinstance(value, list) else value for name, value in fields.items()}
+    if report.reboot_required is None:  # a run that could not determine it keeps the stored value
+        fields = {name: value for name, value in fields.items() if not name.startswith("reboot_")}
+    fields["left"] = len(report.left)
+    return fields if report.system is None else {**fields, "system": asdict(report.system)}
+
+
+def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, now: datetime) -> None:
+    """Emit one event when a restart becomes necessary, and one when it no longer is."""
+    old, new = before.body.get("reboot_required"), after.body.get("reboot_required")
+    if new is None or bool(old) == new:
+        return
+    names = inventory.cluster_names(tx, {after.scope})
+    cluster_pk = after.scope if names else None
+    where = change.Place(operation.team_id, after.scope, cluster_pk, names.get(after.scope, ""))
+    subject = operation.target.replace(":", "/")
+    detail = {"agent_id": operation.agent_id, "operation_id": operation.id, "why": after.body.get("reboot_why", [])}
+    event = change.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
+    change.emit(tx, where, [event], micros(now))
+
+
+def _has_fallen_silent(agent: Agent, now: datetime) -> bool:
+    return agent.last_seen is not None and is_silent(agent, now)
+
+
+def _key(target: Agent | AnyGuest) -> tuple[str, str]:
+    if isinstance(target, Agent):
+        return target.cluster_pk or target.id, host_key(target.id)
+    return target.scope, f"{target.kind}:{target.vmid}"
+
+
+def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessment:
+    """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
+    kept = known.upkeep.get(key)
+    if kept is None:
+        kept = Upkeep(scope=key[0], target=key[1], team_id="")
+    scanner = scanned_by(kept, known.agents)
+    if scanner is not None and scanner.status == "revoked":
+        kept = Upkeep(scope=key[0], target=key[1], team_id="", trouble=REVOKED.format(scanner.hostname))
+    waits = known.pending.get(key, NONE_PENDING)
+    state, reason = _state(kept, waits, known.instant)
+    is_silent_now = scanner is not None and scanner.id in known.silent
+    if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
+        caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
+        state, reason = "unknown", f"{caveat} {reason}".strip()
+    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]))
+
+
+def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:
+    """Return a target as the API shows it."""
+    kept, is_host = found.kept, isinstance(target, Agent)
+    system = found.system
+    support = known.support(system)
+    return UpkeepRow(
+        target="host" if isinstance(target, Agent) else kept.target,
+        name=target.hostname if isinstance(target, Agent) else target.name,
+        node=target.hostname if isinstance(target, Agent) else target.node,
+        vmid=None if isinstance(target, Agent) else target.vmid,
+        guest_id=None if is_host else target.id,
+        agent_id=target.id if is_host else None,
+        cluster_name=clusters.get(target.cluster_pk or ""),
+        state=found.state,
+        why=f"{found.left} {found.why}".strip(),
+        pending=found.pending,
+        security=found.security,
+        left=kept.body.get("left"),
+        restart_required=kept.body.get("reboot_required"),
+        restart_why=kept.body.get("reboot_why", []),
+        services=kept.body.get("services", []),
+        system="" if system is None else system.name or f"{system.id} {system.version}".strip(),
+        support=support.state,
+        supported_until=support.day,
+        looked_at=stamp_micros(kept.looked_at),
+        age_seconds=None if kept.looked_at is None else max(0, (known.instant - kept.looked_at) // 1_000_000),
+        operation_id=kept.operation_id,
+    )
+
+
+def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str]:
+    if kept.looked_at is None:
+        return "unknown", kept.trouble or NEVER
+    age = instant - kept.looked_at
+    if age > STALE:
+        return "unknown", f"Last scanned {age // DAY} days ago. {kept.trouble}".strip()
+    if waits.count:
+        return "pending", kept.trouble
+    return "unknown" if kept.is_inconclusive else "up_to_date", kept.trouble
+
+
+def _matches(found: Assessment, wanted: TargetFilter, known: _Lookup) -> bool:
+    return (
+        wanted.state in ("", found.state)
+        and (not wanted.support or wanted.support == known.support(found.system).state)
+        and wanted.security in (None, bool(found.security))
+        and wanted.restart in (None, bool(found.kept.body.get("reboot_required")))
+    )
+
+
+def _severity(found: Assessment, target: Agent | AnyGuest) -> tuple[bool, int, int, str]:
+    name = target.hostname if isinstance(target, Agent) else target.name
+    return found.state != "pending", -(found.security or 0), -(found.pending or 0), name

@@ -1,0 +1,227 @@
+"""Reports of single Proxmox VE objects: accepted in any order, any number of times, one row for each object.
+
+A cluster is identified by its id and name within the team, nodes and guests within their cluster. Outside a cluster
+they belong to the agent that reports them; when that agent later reports a cluster, or its machine is enrolled again,
+its rows move (:mod:`nanny_ops.control.fleet.data_handover`).
+
+With ``too_soon``, the error of an exceeded limit, a report is refused if it would change nothing.
+"""
+
+import uuid
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Any
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import node_claim
+from nanny_ops.control.agents.agent_service import require_current_team
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events.fleet_events import Change, Place
+from nanny_ops.control.fleet import data_handover, inventory_merge
+from nanny_ops.control.fleet.cluster import identify
+from nanny_ops.control.fleet.data_handover import Machine
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store.inventory_store import Scope
+from nanny_ops.errors import Conflict, RateLimited
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
+from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
+
+Body = dict[str, Any]
+#: Keys of a cluster that are reported only sometimes, and kept in between.
+WIDE = ("jobs", "ha", "ceph")
+
+
+@dataclass(frozen=True)
+class Uptimes:
+    """The containers and nodes of a report, with their uptimes; times in microseconds."""
+
+    scope: str
+    containers: Sequence[GuestUsage | LxcReport]
+    nodes: Sequence[NodeUsage]
+    read_at: int
+    received_at: int
+
+
+#: Called in the transaction that stores the report.
+UptimeObserver = Callable[[Tx, Uptimes], None]
+
+
+def ingest_cluster(
+    tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, now: datetime, too_soon: RateLimited | None = None
+) -> None:
+    """Store an agent's report of its cluster, and move its earlier data there. Raises ``too_soon``."""
+    at = _begin(tx, agent, now)
+    _require_admitted(tx, agent)
+    known = identify(tx, agent, report)
+    body = body | {"cluster_id": known.cluster_id} if known else body
+    if (
+        too_soon is not None
+        and known is not None
+        and not _has_list_changed(tx, known.body, body, known.id, report.guests)
+    ):
+        raise too_soon
+    changes = write_cluster(tx, agent, report, body, at)
+    joined = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    if joined is None:
+        return
+    join(tx, agent.id, joined.id)
+    place = Place(agent.team_id, joined.id, joined.id, report.cluster_name)
+    if report.guests is not None:
+        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), report.guests, at, at)
+    change.emit(tx, place, changes, at)
+
+
+def write_cluster(tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, at: int) -> list[Change]:
+    """Store a cluster; return its changes."""
+    known = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    before = known.body if known is not None else {}
+    row = cluster_row(agent, report, {**{name: before[name] for name in WIDE if name in before}, **body}, at, known)
+    store.put(tx, row, known=known is not None)
+    return change.of_quorum(row, known.quorate) if known is not None else []
+
+
+def cluster_row(
+    agent: HostAgent, report: ClusterReport, body: Body, at: int, known: store.Cluster | None
+) -> store.Cluster:
+    """Return a cluster's row, which keeps the id of the known one."""
+    identity = known.cluster_id if known else report.cluster_id
+    return store.Cluster(
+        id=known.id if known else f"cluster-{uuid.uuid4()}",
+        team_id=agent.team_id,
+        cluster_id=identity,
+        cluster_name=report.cluster_name,
+        nodes=report.nodes,
+        quorate=report.quorate,
+        version=report.version,
+        body=_without_guests(body) | ({"cluster_id": identity} if "cluster_id" in body else {}),
+        reported_by=agent.id,
+        created_at=known.created_at if known else at,
+        updated_at=at,
+        other_ids=known.other_ids if known else [],
+    )
+
+
+def join(tx: Tx, agent_id: str, cluster_pk: str) -> None:
+    """Assign an agent to a cluster, and move its earlier data there."""
+    data_handover.move(tx, agent_id, cluster_pk)
+    data_handover.merge_scope(tx, agent_id, cluster_pk, cluster_pk)
+
+
+def ingest_node(
+    tx: Tx, agent: HostAgent, report: NodeReport, body: Body, now: datetime, too_soon: RateLimited | None = None
+) -> None:
+    """Store a report of a node; values that the agent cannot read of another node are kept.
+
+    Raises ``too_soon``.
+    """
+    at = _begin(tx, agent, now)
+    cluster_pk = store.cluster_of(tx, agent.id)
+    if cluster_pk is None:
+        own = Machine(report.name, report.ip, data_handover.authority(body))
+        holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own)
+        if not own.authority:  # without a root CA it cannot take over from an agent that still reports
+            _require_admitted(tx, agent)
+        elif not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
+            return  # an error would undo the claim
+        data_handover.take_over(tx, agent.id, agent.team_id, own, at)
+    else:
+        _require_admitted(tx, agent)
+    scope = cluster_pk or agent.id
+    known = store.known_node(tx, scope, report.name)
+    listed = report.guests if cluster_pk is None else None
+    if too_soon is not None and known is not None and not _has_list_changed(tx, known.body, body, scope, listed):
+        raise too_soon
+    same = known is not None and bool(known.online) == bool(report.online)
+    node = store.Node(
+        id=known.id if known else f"node-{uuid.uuid4()}",
+        team_id=agent.team_id,
+        scope=scope,
+        cluster_pk=cluster_pk,
+        name=report.name,
+        ip=report.ip or (known.ip if known else ""),
+        online=report.online,
+        pve_version=report.pve_version or (known.pve_version if known else ""),
+        body=_without_guests(body),
+        reported_by=agent.id,
+        created_at=known.created_at if known else at,
+        updated_at=at,
+        state_since=None if known is None else known.state_since if same else at,
+    )
+    store.put(tx, node, known=known is not None)
+    place = _place(tx, agent, cluster_pk)
+    changes = [] if known is None or same else [change.of_node("node.online" if node.online else "node.offline", node)]
+    if listed is not None:
+        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), listed, at, at)
+    change.emit(tx, place, changes, at)
+
+
+def ingest_guest(
+    tx: Tx,
+    agent: HostAgent,
+    report: LxcReport | QemuReport,
+    body: Body,
+    now: datetime,
+    too_soon: RateLimited | None = None,
+    observe: UptimeObserver | None = None,
+) -> None:
+    """Store a report of a guest; it may show a migration, or bring back a guest that was marked as gone.
+
+    Raises ``too_soon``.
+    """
+    at = _begin(tx, agent, now)
+    _require_admitted(tx, agent)
+    place = _place(tx, agent, store.cluster_of(tx, agent.id))
+    known = store.known_guest(tx, place.scope, report.vmid)
+    fresh = inventory_merge.guest_row(place, agent, report, body, at, at, known)
+    unchanged = known is not None and (known.kind, known.body, known.gone_at) == (fresh.kind, body, None)
+    if too_soon is not None and unchanged:
+        raise too_soon
+    store.put(tx, fresh, known=known is not None)
+    if observe is not None and isinstance(report, LxcReport):
+        observe(tx, Uptimes(place.scope, [report], [], at, at))
+    before = known.body if known is not None else {}
+    scope = inventory.scope(tx, place.scope)
+    change.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), at)
+
+
+def _begin(tx: Tx, agent: HostAgent, now: datetime) -> int:
+    store.lock(tx)
+    require_current_team(tx, agent)
+    at = micros(now)
+    tx.execute(agents.SEEN, {"agent": agent.id, "seen": at})
+    return at
+
+
+def _require_admitted(tx: Tx, agent: HostAgent) -> None:
+    if node_claim.is_held_back(tx, agent.id):
+        raise Conflict("Another agent reports this node; see 'nanny-ops agent list'.")
+
+
+def _place(tx: Tx, agent: HostAgent, cluster_pk: str | None) -> Place:
+    name = inventory.cluster_name(tx, cluster_pk) if cluster_pk else ""
+    return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
+
+
+def _scope(tx: Tx, place: Place, at: int) -> Scope:
+    """Return the row of a scope, created if missing."""
+    known = inventory.scope(tx, place.scope)
+    if known is None:
+        known = Scope(place.scope, place.team_id, created_at=at)
+        inventory.put_scope(tx, known, known=False)
+    return known
+
+
+def _has_list_changed(tx: Tx, stored: Body, body: Body, scope: str, listed: list[int] | None) -> bool:
+    if stored != _without_guests(body):
+        return True
+    return listed is not None and any(store.diff_guest_list(tx, scope, listed))
+
+
+def _without_guests(body: Body) -> Body:
+    return {key: value for key, value in body.items() if key != "guests"}

@@ -1,0 +1,327 @@
+"""Selection of the targets of a batch: all that match, and the reason for each that is skipped."""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import selection_store as store
+from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
+from nanny_ops.control.support.validators import tags
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
+
+#: Maximum number of objects of one kind that are searched.
+MAX_ROWS = 100_000
+RANGE = re.compile(r"([1-9][0-9]{0,8})-([1-9][0-9]{0,8})")
+#: Distribution families that Proxmox VE and /etc/os-release name differently.
+FAMILIES = {
+    **dict.fromkeys(("ubuntu", "devuan", "proxmox", "raspbian"), "debian"),
+    **dict.fromkeys(("fedora", "centos", "rocky", "almalinux", "rhel"), "redhat"),
+    **dict.fromkeys(("opensuse", "opensuse-leap", "opensuse-tumbleweed", "sles"), "suse"),
+    "archlinux": "arch",
+}
+#: Common aliases of families.
+DISTRIBUTION_ALIASES = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A host or guest with all fields that a selection can match; ``agent`` would run its orders."""
+
+    kind: str
+    target: str
+    name: str
+    node: str
+    cluster: Collection[str]
+    agent: Agent | None
+    pending: Pending | None
+    guest: GuestSummary | None = None
+    #: The distribution that the guest agent of a virtual machine reports.
+    system: str = ""
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """Return scope and target as in ``Upkeep``."""
+        if self.guest is not None:
+            return self.guest.scope, self.target
+        return ("", "") if self.agent is None else (self.agent.cluster_pk or self.agent.id, host_key(self.agent.id))
+
+    @property
+    def tags(self) -> Collection[str]:
+        """Return the tags in lower case."""
+        if self.guest is not None:
+            return tags(self.guest.tags)
+        return [tag.lower() for tag in self.agent.tags] if self.agent else []
+
+    @property
+    def os(self) -> Collection[str]:
+        """Return the names that match its operating system."""
+        if self.guest is not None:
+            return _os([self.guest.ostype, self.system])
+        return _os([self.agent.platform, self.agent.platform_family]) if self.agent else []
+
+
+@dataclass(frozen=True)
+class _Lookup:
+    """The data for candidates: cluster names by our id, updates by scope and target, systems by guest."""
+
+    clusters: Mapping[str, str]
+    pending: Mapping[tuple[str, str], Pending]
+    systems: Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class SelectionResult:
+    """The result of a selection."""
+
+    targets: list[Candidate]
+    skipped: list[Skipped]
+
+
+def choose(
+    tx: Tx,
+    team_id: str,
+    wanted: Select,
+    unwanted: Select,
+    *,
+    start_stopped: bool,
+    places: Collection[tuple[str, str]] | None = None,
+) -> SelectionResult:
+    """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
+
+    ``places`` narrows them down, since several clusters may have the same VMID.
+    """
+    ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
+    found, excludes = SelectionResult([], []), _has_criteria(unwanted)
+    for candidate in _candidates(tx, [team_id], wanted, unwanted):
+        if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
+            continue
+        reason = _skip_reason(candidate, wanted, start_stopped=start_stopped)
+        if excludes and _matches_any(candidate, unwanted, excluded_ranges):
+            reason = ("excluded", "It matches an exclusion.")
+        if reason is None:
+            found.targets.append(candidate)
+        else:
+            found.skipped.append(skipped(candidate, *reason))
+    return found
+
+
+def all_candidates(tx: Tx, team_id: str) -> list[Candidate]:
+    """Return all hosts and guests of a team with their systems, but without their updates."""
+    return list(_candidates(tx, [team_id], Select(os=["any"])))
+
+
+def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) -> Iterator[Candidate]:
+    """Yield the matching candidates, also stopped ones and those without an agent. Raises ValidationFailed."""
+    ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
+    for candidate in candidates:
+        never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
+        if not never and _matches(candidate, wanted, ranges) and not _matches_any(candidate, unwanted, excluded_ranges):
+            yield candidate
+
+
+def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
+    """Prefetch, with a few queries, the data that the orders of all targets need."""
+    store.get_guests(tx, [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None])
+    upkeep.get_many(tx, [team_id], {target.place for target in targets})
+    policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
+
+
+def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
+    """Return the record of a skipped target."""
+    return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=cause, reason=reason)
+
+
+def is_empty(select: Select) -> bool:
+    """Return whether a selection is empty, and so would match everything."""
+    return not _has_criteria(select)
+
+
+def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
+    """Yield all hosts, and the guests that may match the first selection; updates and systems only if needed."""
+    found, _ = agents.page(tx, teams, MAX_ROWS, 0)
+    by_id = {agent.id: agent for agent in found if agent.status != "revoked"}
+    reporters = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
+    homes = {agent.id: node for (_, node), agent in reporters.items()}
+    known = _Lookup(
+        clusters=inventory.names(tx, teams, "cluster"),
+        pending=store.pending(tx, teams) if any(item.updates for item in requested) else {},
+        systems=store.systems(tx, teams) if any(item.os for item in requested) else {},
+    )
+    for agent in by_id.values():
+        yield _host(agent, homes.get(agent.id, agent.hostname), known)
+    first = requested[0] if requested else Select()
+    vmids = [] if first.ranges else first.vmids
+    guests = _narrow(store.guest_summaries(tx, teams, gone=True, vmids=vmids, tags=first.tags), first)
+    for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
+        agent_ = reporters.get((guest.scope, guest.node))
+        if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node
+            agent_ = by_id.get(guest.reported_by)
+        yield _guest(guest, agent_, known)
+
+
+def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
+    """Drop guests that cannot match: building a candidate of each takes most of the time of a small selection."""
+    for name, values in {"node": wanted.nodes, "pool": wanted.pools}.items():
+        if allowed := set(values):
+            guests = [guest for guest in guests if getattr(guest, name) in allowed]
+    if wanted.tags:
+        word = re.compile("|".join(re.escape(tag.lower()) for tag in wanted.tags))
+        guests = [guest for guest in guests if word.search(guest.tags.lower())]
+    return guests
+
+
+def _host(agent: Agent, node: str, known: _Lookup) -> Candidate:
+    return Candidate(
+        kind="host",
+        target="host",
+        name=agent.hostname,
+        node=node,
+        cluster=_cluster(agent.cluster_pk, known.clusters),
+        agent=agent,
+        pending=known.pending.get((agent.cluster_pk or agent.id, host_key(agent.id))),
+    )
+
+
+def _guest(guest: GuestSummary, agent: Agent | None, known: _Lookup) -> Candidate:
+    target = f"{guest.kind}:{guest.vmid}"
+    return Candidate(
+        kind=guest.kind,
+        target=target,
+        name=guest.name,
+        node=guest.node,
+        cluster=_cluster(guest.cluster_pk, known.clusters),
+        agent=agent,
+        pending=known.pending.get((guest.scope, target)),
+        guest=guest,
+        system=known.systems.get(guest.id, ""),
+    )
+
+
+def _matches(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
+    """Return whether a target matches all given fields."""
+    kinds = wanted.kinds or (["host"] if wanted.agents else ["lxc", "qemu"])
+    if candidate.kind not in kinds or (_is_gone(candidate) and _vmid(candidate) not in wanted.vmids):
+        return False
+    return all(_answers(candidate, wanted, ranges))
+
+
+def _matches_any(candidate: Candidate, unwanted: Select, ranges: list[range]) -> bool:
+    """Return whether a target matches any given field."""
+    if candidate.kind in unwanted.kinds:
+        return True
+    names = _used_criteria(unwanted)
+    single = [replace(Select(), **{name: getattr(unwanted, name)}) for name in names if name != "ranges"]
+    listed = any(all(_answers(candidate, select, [])) for select in single if _has_criteria(select))
+    updates = bool(unwanted.updates) and _has_updates(candidate, unwanted.updates)
+    return listed or updates or (bool(ranges) and _in(candidate, [], ranges))
+
+
+def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Iterable[bool]:
+    if wanted.agents:
+        yield candidate.agent is not None and bool(
+            {candidate.agent.id, candidate.agent.hostname}.intersection(wanted.agents)
+        )
+    if wanted.vmids or ranges:
+        yield _in(candidate, wanted.vmids, ranges)
+    if wanted.names:
+        yield _is_named(candidate.name, wanted.names)
+    if wanted.tags:
+        yield bool(set(candidate.tags).intersection(tag.lower() for tag in wanted.tags))
+    if wanted.pools:
+        yield candidate.guest is not None and candidate.guest.pool in wanted.pools
+    if wanted.nodes:
+        yield candidate.node in wanted.nodes
+    if wanted.clusters:
+        yield bool(set(candidate.cluster).intersection(wanted.clusters))
+    if wanted.os:
+        yield bool(
+            set(candidate.os).intersection(DISTRIBUTION_ALIASES.get(word.lower(), word.lower()) for word in wanted.os)
+        )
+    if wanted.updates:
+        # A target with unknown updates may have some, so it is listed as skipped.
+        yield candidate.pending is None or _has_updates(candidate, wanted.updates)
+
+
+def _is_named(name: str, patterns: Collection[str]) -> bool:
+    # A selection may list a thousand names, and equality is far cheaper than pattern matching.
+    if "[" not in name and name in patterns:
+        return True
+    return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
+
+
+def _skip_reason(candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
+    guest = candidate.guest
+    if guest is not None:
+        if guest.gone_at is not None:
+            return "gone", "The guest is gone."
+        if guest.template:
+            return "template", "It is a template; nothing runs in it."
+        if guest.unknown_since is not None:
+            return "unknown", "Its status is unknown."
+        if guest.status != "running" and not start_stopped:
+            return "stopped", f"It is {guest.status}; with start_stopped it is started for the order and stopped again."
+    if candidate.agent is None:
+        return "no_agent", f"No agent runs on its node {candidate.node}."
+    if wanted.updates in {"security", "any"} and candidate.pending is None:
+        return "unknown_updates", "Nothing is known of its updates; start a dry run."
+    return None
+
+
+def _has_updates(candidate: Candidate, requested: str) -> bool:
+    if requested == "unknown" or candidate.pending is None:
+        return requested == "unknown" and candidate.pending is None
+    return (candidate.pending.security if requested == "security" else candidate.pending.count) > 0
+
+
+def _in(candidate: Candidate, vmids: Collection[int], ranges: list[range]) -> bool:
+    vmid = _vmid(candidate)
+    return vmid is not None and (vmid in vmids or any(vmid in subset for subset in ranges))
+
+
+def _vmid(candidate: Candidate) -> int | None:
+    return candidate.guest.vmid if candidate.guest is not None else None
+
+
+def _is_gone(candidate: Candidate) -> bool:
+    return candidate.guest is not None and candidate.guest.gone_at is not None
+
+
+def _ranges(field: str, select: Select) -> list[range]:
+    found = []
+    for text in select.ranges:
+        match = RANGE.fullmatch(text.replace(" ", ""))
+        if match is None or int(match[1]) > int(match[2]):
+            raise ValidationFailed(f"{field}.ranges: '{text}' is not a range such as 100-199.", field=f"{field}.ranges")
+        found.append(range(int(match[1]), int(match[2]) + 1))
+    return found
+
+
+def _used_criteria(select: Select) -> list[str]:
+    return [name for name, value in vars(select).items() if value and name not in {"kinds", "updates"}]
+
+
+def _has_criteria(select: Select) -> bool:
+    return select != Select()
+
+
+def _cluster(key: str | None, clusters: Mapping[str, str]) -> list[str]:
+    return [] if key is None else [key, clusters.get(key, "")]
+
+
+def _os(words: Iterable[str]) -> set[str]:
+    """Return distributions with their families, by their common names."""
+    tokens = {part.lower() for word in words for part in word.split()}
+    return (
+        tokens
+        | {FAMILIES[word] for word in tokens if word in FAMILIES}
+        | {DISTRIBUTION_ALIASES[word] for word in tokens if word in DISTRIBUTION_ALIASES}
+    )

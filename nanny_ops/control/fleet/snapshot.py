@@ -1,0 +1,265 @@
+"""Snapshots and backups that orders made: recorded from their reports, and compared with the lists of Proxmox VE.
+
+A report may come late, twice or never. The inventory replaces missing reports: the description of a snapshot names the
+operation that made it. A snapshot with our prefix but without a known order is ``foreign``.
+"""
+
+import uuid
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.fleet_events import Place
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence
+from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import snapshot_store as store
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
+from nanny_ops.control.fleet.usage import guest_key
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.protocol import snapshot as protocol
+from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
+from nanny_ops.protocol.inventory import Fact
+from nanny_ops.protocol.operation import GOOD, OPEN
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS
+from nanny_ops.protocol.patch_report import PatchReport, Protection
+from nanny_ops.protocol.proxmox import LxcReport, QemuReport
+from nanny_ops.protocol.snapshot import SnapshotRow
+
+HOUR, SECOND = 3600 * 1_000_000, 1_000_000
+#: Microseconds by which a list must be newer than a removal to prove that it failed: clocks differ, lists are cached.
+LONG_LAG = 600 * SECOND
+#: Days that rows of removed snapshots and backups are kept.
+KEPT_DAYS = 90
+LISTS = "guest.snapshots"
+VANISHED = "Proxmox VE does not list it any more, and no order of nanny-ops removed it."
+
+
+@dataclass(frozen=True, kw_only=True)
+class Reading:
+    """The part of a report about one guest; ``at`` is when its snapshots were listed, in microseconds."""
+
+    vmid: int
+    kind: str
+    snapshots: Mapping[str, Any]
+    at: int
+
+
+def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime) -> None:
+    """Record the snapshots and backups that an operation created and removed; idempotent."""
+    if report is None or operation.vmid is None:
+        return
+    scope, target = upkeep.place(tx, operation)
+    protection = report.protection
+    if protection is not None and protection.name and (protection.ours or protection.kind == "snapshot"):
+        _keep(tx, operation, scope, target, protection, now, rolled_back=bool(report.rolled_back))
+    for name in report.removed:
+        known = store.named(tx, scope, operation.vmid, "snapshot", name)
+        if known is not None and known.state in EXISTING_STATES:
+            mark(tx, known, "removed", micros(now), removed_by=operation.id, reason="")
+
+
+def mark(tx: Tx, row: Snapshot, state: str, at: int, **more: Any) -> None:
+    """Set the state of a snapshot or backup."""
+    store.put(tx, replace(row, state=state, state_at=at, **more), known=True)
+
+
+def readings(
+    reports: Sequence[LxcReport | QemuReport], facts: Sequence[Fact], fallback: int, now: int
+) -> Iterator[Reading]:
+    """Return the guests whose snapshots a report has; ``fallback`` is their time if the facts have none."""
+    lines = {line.object: line for line in facts if line.section == LISTS}
+    for report in reports:
+        kind = "lxc" if isinstance(report, LxcReport) else "qemu"
+        line = lines.get(guest_key(kind, report.vmid)) or lines.get("")
+        if report.snapshots is not None:
+            listed = {snapshot.name: snapshot for snapshot in report.snapshots}
+            yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or fallback, now))
+
+
+def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: int) -> None:
+    """Compare the stored snapshots and backups of some guests with the lists of Proxmox VE, and update their states."""
+    known = store.of_guests(tx, place.scope, {item.vmid for item in read})
+    for item in read:
+        rows = {row.name: row for row in known if row.vmid == item.vmid and row.kind == "snapshot"}
+        for row in rows.values():
+            _compare(tx, row, item, now)
+        for name, listed in item.snapshots.items():
+            if name.startswith(protocol.PREFIX) and name not in rows:
+                _claim(tx, place, agent_id, item, listed, now)
+
+
+def page(
+    tx: Tx, person: Person, wanted: store.Filter, limit: int, offset: int, now: datetime
+) -> tuple[list[SnapshotRow], int]:
+    """Return a page for a person's teams, newest first, and the total number."""
+    found, total = store.page(tx, person.teams, wanted, limit, offset)
+    return to_responses(tx, found, now), total
+
+
+def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
+    """Return a snapshot or backup of a person's teams. Raises NotFound."""
+    found = store.find(tx, key, person.teams)
+    if found is None:
+        raise NotFound(f"There is no snapshot '{key[:64]}'.")
+    return to_responses(tx, [found], now)[0]
+
+
+def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
+    """Return rows as the API shows them."""
+    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    clusters = inventory.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
+    busy = store.in_use(tx, rows, micros(now))
+    found = []
+    for row in rows:
+        guest = guests.get((row.scope, row.vmid))
+        found.append(_shown(row, guest, readings.get_presence(row, guest), clusters, in_use=row.operation_id in busy))
+    return found
+
+
+def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
+    """Mark rows as gone if the inventory proves it; return the others."""
+    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    left = []
+    for row in rows:
+        if readings.get_presence(row, guests.get((row.scope, row.vmid))).exists is False:
+            mark(tx, row, "gone", micros(now), reason=VANISHED)
+        else:
+            left.append(row)
+    return left
+
+
+def _keep(
+    tx: Tx, operation: Operation, scope: str, target: str, protection: Protection, now: datetime, *, rolled_back: bool
+) -> None:
+    kind = "backup" if protection.kind == "backup" else "snapshot"
+    name, vmid = plain(protection.name)[:512], operation.vmid or 0
+    known = store.named(tx, scope, vmid, kind, name)
+    state = "kept" if protection.kind != "none" else "made"
+    state = "removed" if not protection.kept else "rolled_back" if rolled_back else state
+    made_at = _micros(protection.made_at) or (known.made_at if known else None)
+    row = Snapshot(
+        id=known.id if known else f"snapshot-{uuid.uuid4()}",
+        team_id=operation.team_id,
+        scope=scope,
+        target=target,
+        vmid=vmid,
+        kind=kind,
+        name=name,
+        storage=plain(protection.storage),
+        agent_id=operation.agent_id,
+        operation_id=operation.id,
+        upid=plain(protection.upid),
+        state=state,
+        state_at=micros(now),
+        reason=plain(protection.why_not),
+        removed_by=operation.id if state == "removed" else None,
+        created_at=known.created_at if known else micros(now),
+        made_at=made_at,
+        seen_at=known.seen_at if known else None,
+        expires_at=_expiry(operation, made_at) if kind == "snapshot" and state == "kept" else None,
+    )
+    if known is not None and known.state not in EXISTING_STATES:  # its state is already known
+        row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
+    store.put(tx, row, known=known is not None)
+
+
+def _expiry(operation: Operation, made_at: int | None) -> int | None:
+    """Return when a snapshot expires; None unless its order was successful, since users then decide about it."""
+    if operation.outcome not in GOOD or made_at is None:
+        return None
+    hours = operation.request.get("snapshot_max_age_hours")
+    return made_at + (SNAPSHOT_HOURS if hours is None else int(hours)) * HOUR
+
+
+def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
+    listed = read.snapshots.get(row.name)
+    if listed is None:
+        # If it was listed before, that reading was older, whatever the time of this one.
+        if row.state in EXISTING_STATES and (row.seen_at or read.at > (row.made_at or row.created_at) + LAG):
+            mark(tx, row, "gone", now, reason=VANISHED)
+        return
+    seen = replace(row, seen_at=max(row.seen_at or 0, read.at), made_at=row.made_at or listed.at * SECOND)
+    if row.state == "gone" or (row.state == "removed" and read.at > row.state_at + LONG_LAG):
+        reason = "It was marked as gone, but Proxmox VE lists it again."
+        seen = replace(
+            seen, state="kept" if row.operation_id else "foreign", state_at=now, reason=reason, removed_by=None
+        )
+    if seen != row:
+        store.put(tx, seen, known=True)
+
+
+def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: int) -> None:
+    """Record a snapshot that no order has reported; its description may name the order that made it."""
+    made_by = protocol.maker_of(listed.description)
+    creator = store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
+    state, reason = (
+        "foreign",
+        "Its name has the prefix of nanny-ops, but no known order made it; it is never removed automatically.",
+    )
+    if creator is not None:
+        state = "made" if creator.status in OPEN else "kept"
+        reason = "" if state == "made" else "The order that made it did not report it."
+    row = Snapshot(
+        id=f"snapshot-{uuid.uuid4()}",
+        team_id=place.team_id,
+        scope=place.scope,
+        target=f"{read.kind}:{read.vmid}",
+        vmid=read.vmid,
+        kind="snapshot",
+        name=plain(listed.name),
+        agent_id=creator.agent_id if creator is not None else agent_id,
+        operation_id=creator.id if creator is not None else None,
+        state=state,
+        state_at=now,
+        reason=reason,
+        created_at=now,
+        made_at=listed.at * SECOND or None,
+        seen_at=read.at,
+    )
+    store.put(tx, row, known=False)
+
+
+def _shown(row: Snapshot, guest: Any, presence: Presence, clusters: Mapping[str, str], *, in_use: bool) -> SnapshotRow:
+    return SnapshotRow(
+        id=row.id,
+        kind=row.kind,  # type: ignore[arg-type]
+        name=row.name,
+        storage=row.storage,
+        state=row.state,  # type: ignore[arg-type]
+        there=presence.exists,
+        why=" ".join(word for word in (presence.reason, row.reason) if word),
+        checked_at=stamp_micros(presence.checked_at),
+        age_seconds=presence.age_seconds,
+        guest_id=None if guest is None else guest.id,
+        guest="" if guest is None else guest.name,
+        vmid=row.vmid,
+        target=row.target,
+        node="" if guest is None else guest.node,
+        cluster=None if guest is None else guest.cluster_pk,
+        cluster_name=None if guest is None else clusters.get(guest.cluster_pk or ""),
+        agent_id=row.agent_id,
+        operation_id=row.operation_id,
+        in_use=in_use,
+        upid=row.upid,
+        made_at=stamp_micros(row.made_at),
+        state_at=stamp_micros(row.state_at) or "",
+        removed_by=row.removed_by,
+        expires_at=stamp_micros(row.expires_at),
+    )
+
+
+def _instant(line: Fact | None) -> int | None:
+    return _micros(line.at) if line is not None else None
+
+
+def _micros(text: str) -> int | None:
+    try:
+        return micros(parse_stamp(text)) if text else None
+    except ValidationFailed:
+        return None  # record it even if the agent's time is invalid

@@ -1,0 +1,192 @@
+"""Patch status of targets: when they were scanned, and the result."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from itertools import starmap
+from typing import Any
+
+from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, select, true, update
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations, packages
+from nanny_ops.control.db.tables.patch import upkeep
+
+#: Maximum targets that a query names; beyond that whole clusters are read.
+MAX_KEYS_PER_QUERY = 1_000
+#: Beginnings of ``trouble`` after a run that may have seen updates and did not report them all.
+INCONCLUSIVE = tuple(
+    f"{outcome}:"
+    for outcome in (
+        "partial",
+        "quarantined",
+        "script_failed",
+        "timed_out",
+        "bad_output",
+        "disk_full",
+        "rollback_failed",
+    )
+)
+#: Built once, since each result uses them.
+_OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
+_FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)
+
+
+@dataclass
+class Upkeep:
+    """One target of a cluster's or standalone agent's ``scope``: a guest, ``lxc:<vmid>``, or ``host:<agent's id>``.
+
+    The fields have the order of the table's columns. Not frozen: that would double the time to read a fleet.
+    """
+
+    scope: str
+    target: str
+    team_id: str
+    #: When all of its packages were last scanned, and by which operation.
+    looked_at: int | None = None
+    operation_id: str | None = None
+    #: The agent of that scan.
+    agent_id: str | None = None
+    #: When a scan was last tried, and the reason if it failed.
+    tried_at: int | None = None
+    trouble: str = ""
+    #: The last report; keys of PatchReport.
+    body: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """Return whether more updates may be pending than are known, because a run failed since the last check."""
+        return self.trouble.startswith(INCONCLUSIVE)
+
+
+@dataclass
+class Pending:
+    """Numbers of a target's pending updates: all, known security updates, and those where that is unknown."""
+
+    count: int
+    security: int
+    undecided: int
+
+
+def host_key(agent_id: str) -> str:
+    """Return the key of an agent's host."""
+    return f"host:{agent_id}"
+
+
+def target_key(agent_id: str, target: str) -> str:
+    """Return the key of the target of an agent's order: ``host`` is not unique within a scope."""
+    return host_key(agent_id) if target == "host" else target
+
+
+def find(tx: Tx, scope: str, target: str) -> Upkeep | None:
+    """Return the patch status of one target."""
+    return tx.found(("upkeep", scope, target), lambda: _find(tx, scope, target))
+
+
+def get_many(tx: Tx, teams: Collection[str], keys: Collection[tuple[str, str]]) -> dict[tuple[str, str], Upkeep]:
+    """Return the patch status of those scopes and targets that have one; shares its cache with :func:`find`."""
+
+    def read(missing: Collection[tuple[str, str]]) -> dict[tuple[str, str], Upkeep]:
+        targets = {target for _, target in missing}
+        return of_teams(
+            tx, teams, {scope for scope, _ in missing}, targets if len(missing) <= MAX_KEYS_PER_QUERY else None
+        )
+
+    return tx.found_all("upkeep", keys, read)
+
+
+def _find(tx: Tx, scope: str, target: str) -> Upkeep | None:
+    row = tx.connection.execute(_FIND, {"scope": scope, "target": target}).first()
+    return None if row is None else Upkeep(**row._mapping)
+
+
+def put(tx: Tx, row: Upkeep) -> None:
+    """Store the patch status of one target, replacing its row."""
+    tx.connection.execute(_DELETE, {"scope": row.scope, "target": row.target})
+    tx.connection.execute(_ADD, vars(row))
+
+
+def rescope(tx: Tx, old: str, new: str) -> None:
+    """Move the rows of one scope into another; if both have a target, the later scan is kept."""
+    for row in tx.connection.execute(select(upkeep).where(upkeep.c.scope == old)).all():
+        moved = Upkeep(**{**row._mapping, "scope": new})
+        existing = find(tx, new, moved.target)
+        if existing is None or (existing.looked_at or 0) < (moved.looked_at or 0):
+            put(tx, moved)
+    tx.connection.execute(delete(upkeep).where(upkeep.c.scope == old))
+
+
+def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
+    """Copy the results of an agent's scans from one scope to another, unless that has its own."""
+    found = (upkeep.c.scope == old) & (upkeep.c.agent_id == agent_id)
+    for row in tx.connection.execute(select(upkeep).where(found)).all():
+        if find(tx, new, row.target) is None:
+            put(tx, Upkeep(**{**row._mapping, "scope": new}))
+
+
+def inherit(tx: Tx, old: str, new: str) -> None:
+    """Attribute one agent's scans, and its host, to another agent."""
+    tx.connection.execute(update(upkeep).where(upkeep.c.agent_id == old).values(agent_id=new))
+    for row in tx.connection.execute(select(upkeep).where(upkeep.c.target == host_key(old))).all():
+        moved = Upkeep(**{**row._mapping, "target": host_key(new)})
+        if find(tx, row.scope, moved.target) is None:
+            put(tx, moved)
+    tx.connection.execute(delete(upkeep).where(upkeep.c.target == host_key(old)))
+
+
+def of_teams(
+    tx: Tx, teams: Collection[str], scopes: Collection[str] | None = None, targets: Collection[str] | None = None
+) -> dict[tuple[str, str], Upkeep]:
+    """Return the patch status in some teams by scope and target: of all, or only of some scopes and targets."""
+    chosen = upkeep.c.team_id.in_(teams) & _within(upkeep.c.scope, scopes) & _within(upkeep.c.target, targets)
+    found = starmap(Upkeep, tx.connection.execute(select(upkeep).where(chosen)).all())
+    return {(row.scope, row.target): row for row in found}
+
+
+def without_reports(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Upkeep]:
+    """Return the patch status in some teams with empty bodies, which take most of the time to read."""
+    columns = select(*(column for column in upkeep.c if column is not upkeep.c.body))
+    return {row[:2]: Upkeep(*row) for row in tx.tuples(columns.where(upkeep.c.team_id.in_(teams)))}
+
+
+def pending(
+    tx: Tx, teams: Collection[str], scopes: Collection[str] | None = None, targets: Collection[str] | None = None
+) -> dict[tuple[str, str], Pending]:
+    """Count the pending updates in some teams, by scope and target: of all, or only of some scopes and targets.
+
+    A host's target is ``host:<agent's id>``, as in :class:`Upkeep`.
+    """
+    members = _members(tx, teams, scopes)
+    waits = (packages.c.installed != packages.c.candidate) & (packages.c.installed != "")
+    chosen = packages.c.team_id.in_(teams) & waits
+    if scopes is not None:
+        chosen &= packages.c.agent_id.in_(members)
+    if targets is not None:
+        chosen &= packages.c.target.in_({"host" if name.startswith("host:") else name for name in targets})
+    keys = (packages.c.target, packages.c.agent_id)
+    counted = (func.count(), func.count(func.nullif(packages.c.security, false())), func.count(packages.c.security))
+    found: dict[tuple[str, str], Pending] = {}
+    for target, agent_id, count, security, decided in tx.tuples(select(*keys, *counted).where(chosen).group_by(*keys)):
+        if agent_id not in members:  # revoked
+            continue
+        key, counts = (members[agent_id], target_key(agent_id, target)), Pending(count, security, count - decided)
+        if (before := found.get(key)) is not None:  # another agent has scanned the guest as well
+            counts = Pending(before.count + count, before.security + security, before.undecided + counts.undecided)
+        found[key] = counts
+    return found
+
+
+def _members(tx: Tx, teams: Collection[str], scopes: Collection[str] | None) -> dict[str, str]:
+    """Return the scope of each agent that is not revoked."""
+    scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
+    chosen = agents.c.team_id.in_(teams) & (agents.c.status != "revoked") & _within(scope, scopes)
+    return {row.id: row.scope for row in tx.connection.execute(select(agents.c.id, scope.label("scope")).where(chosen))}
+
+
+def _within(column: ColumnElement[str], values: Collection[str] | None) -> ColumnElement[bool]:
+    return true() if values is None else column.in_(values)
+
+
+def busy(tx: Tx, created_by: str) -> set[str]:
+    """Return the agents that have an open operation which one principal has ordered."""
+    chosen = (operations.c.created_by == created_by) & operations.c.status.in_(("pending", "delivered", "running"))
+    return set(tx.connection.execute(select(operations.c.agent_id).where(chosen).distinct()).scalars())

@@ -1,0 +1,163 @@
+"""Queries for selecting targets: the agent of each node, and known pending updates."""
+
+from collections.abc import Collection
+from itertools import starmap
+from operator import attrgetter
+from typing import NamedTuple
+
+from sqlalchemy import or_, select, true
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents
+from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.proxmox import guests, nodes, reporters
+from nanny_ops.control.fleet.store import patch_status_store as packages
+from nanny_ops.control.fleet.store.patch_status_store import Pending
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+
+#: The values of a target that is up to date.
+NONE = Pending(0, 0, 0)
+#: Tags that the database looks for itself; SQLite ignores the case of ASCII only.
+FEW_TAGS = 8
+
+
+class GuestSummary(NamedTuple):
+    """A guest without its body, which takes longer to read than all the rest."""
+
+    id: str
+    team_id: str
+    scope: str
+    cluster_pk: str | None
+    vmid: int
+    kind: str
+    name: str
+    node: str
+    status: str
+    ostype: str
+    tags: str
+    reported_by: str
+    gone_at: int | None
+    unknown_since: int | None
+    pool: str | None
+    template: bool | None
+
+
+_SUMMARIZE = attrgetter(*GuestSummary._fields)
+
+
+class ListedGuest(NamedTuple):
+    """What names a guest in a list, and says whether it is still reported."""
+
+    id: str
+    team_id: str
+    scope: str
+    cluster_pk: str | None
+    vmid: int
+    kind: str
+    name: str
+    node: str
+    reported_by: str
+    unknown_since: int | None
+
+
+def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
+    """Return which agent runs on each node, by scope and the node's name; the most recently seen one."""
+    condition = reporters.c.team_id.in_(teams)
+    columns = (reporters.c.scope, reporters.c.node, reporters.c.agent_id)
+    joined = select(*columns).join(agents, agents.c.id == reporters.c.agent_id).where(agents.c.status != "revoked")
+    rows = tx.connection.execute(joined.where(condition).order_by(reporters.c.heard_at))
+    return {(row.scope, row.node): row.agent_id for row in rows}
+
+
+def node_addresses(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
+    """Return the address that Proxmox VE has for each node, by scope and the node's name."""
+    columns = select(nodes.c.scope, nodes.c.name, nodes.c.ip).where(nodes.c.team_id.in_(teams))
+    return {(row.scope, row.name): row.ip for row in tx.connection.execute(columns)}
+
+
+def proxmox_versions(tx: Tx, teams: Collection[str]) -> dict[str, str]:
+    """Return the version of Proxmox VE, as it was reported, for each agent that runs on a node."""
+    same = (nodes.c.scope == reporters.c.scope) & (nodes.c.name == reporters.c.node)
+    query = select(reporters.c.agent_id, nodes.c.pve_version).join(nodes, same).where(reporters.c.team_id.in_(teams))
+    return {row.agent_id: row.pve_version for row in tx.connection.execute(query)}
+
+
+def listed_guests(tx: Tx, teams: Collection[str]) -> list[ListedGuest]:
+    """Return the teams' guests by VMID, without templates."""
+    chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None) & guests.c.template.is_not(True)
+    query = select(*(guests.c[name] for name in ListedGuest._fields)).where(chosen)
+    return list(map(ListedGuest._make, tx.tuples(query.order_by(guests.c.vmid, guests.c.id))))
+
+
+def all_guests(tx: Tx, teams: Collection[str]) -> list[Guest]:
+    """Return the teams' existing guests by VMID, with bodies; selections and plans then need no query for guests."""
+    query = select(guests).where(guests.c.team_id.in_(teams)).order_by(guests.c.vmid, guests.c.id)
+    found = list(starmap(Guest, tx.connection.execute(query).all()))
+    tx.read_ahead({("guest", guest.scope, guest.vmid): guest for guest in found})
+    tx.read_ahead({("guests", team): [guest for guest in found if guest.team_id == team] for team in teams})
+    return [guest for guest in found if guest.gone_at is None]
+
+
+def cached_summaries(tx: Tx, team_id: str) -> list[GuestSummary] | None:
+    """Return a team's guests by VMID, also those that are gone, if this transaction has read all of them."""
+    if (whole := tx.cached(("guests", team_id))) is not None:
+        return tx.found(("summaries", team_id), lambda: list(map(GuestSummary._make, map(_SUMMARIZE, whole))))
+    summaries: list[GuestSummary] | None = tx.cached(("summaries", team_id))
+    return summaries
+
+
+def guest_summaries(
+    tx: Tx, teams: Collection[str], *, gone: bool = False, vmids: Collection[int] = (), tags: Collection[str] = ()
+) -> list[GuestSummary]:
+    """Return the teams' guests by VMID; with ``gone`` also those that no longer exist.
+
+    ``vmids`` and ``tags`` only save work: guests that have none of them may be left out.
+    """
+    if len(teams) == 1 and (cached := cached_summaries(tx, *teams)) is not None:
+        named = set(vmids)
+        return [guest for guest in cached if (gone or guest.gone_at is None) and (not named or guest.vmid in named)]
+    columns = [guests.c[name] for name in GuestSummary._fields]
+    chosen = guests.c.team_id.in_(teams) & (true() if gone else guests.c.gone_at.is_(None))
+    if vmids:
+        chosen &= guests.c.vmid.in_(vmids)
+    if 0 < len(tags) <= FEW_TAGS and all(tag.isascii() and tag.isprintable() for tag in tags):
+        chosen &= or_(*(guests.c.tags.icontains(tag, autoescape=True) for tag in tags))
+    rows = tx.connection.execute(select(*columns).where(chosen).order_by(guests.c.vmid, guests.c.id))
+    found = list(map(GuestSummary._make, rows.all()))
+    if gone and not (vmids or tags):
+        tx.read_ahead({("summaries", team): [guest for guest in found if guest.team_id == team] for team in teams})
+    return found
+
+
+def get_guests(tx: Tx, places: Collection[tuple[str, int]]) -> dict[tuple[str, int], Guest]:
+    """Return the guests with these scopes and VMIDs; shares its cache with ``proxmox.known_guest``."""
+
+    def read(missing: Collection[tuple[str, int]]) -> dict[tuple[str, int], Guest]:
+        scopes: dict[str, list[int]] = {}
+        for scope, vmid in missing:
+            scopes.setdefault(scope, []).append(vmid)
+        queries = (select(guests).where(guests.c.scope == key, guests.c.vmid.in_(some)) for key, some in scopes.items())
+        rows = (row for query in queries for row in tx.connection.execute(query).all())
+        return {(guest.scope, guest.vmid): guest for guest in starmap(Guest, rows)}
+
+    return tx.found_all("guest", places, read)
+
+
+def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
+    """Return the number of pending updates by scope and target, named as in ``Upkeep``; unknown targets are omitted.
+
+    A target is known if a patch order has scanned it, unless its agent was revoked or a run has failed since.
+    """
+    scanned = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
+    trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")
+    trusted &= ~or_(*(upkeep.c.trouble.startswith(start, autoescape=True) for start in packages.INCONCLUSIVE))
+    found = {(row.scope, row.target): NONE for row in tx.connection.execute(scanned.where(trusted))}
+    return found | packages.pending(tx, teams)
+
+
+def systems(tx: Tx, teams: Collection[str]) -> dict[str, str]:
+    """Return which distribution runs in virtual machines, by our id, as far as their guest agents have reported it."""
+    system = guests.c.body["guest_agent"]["os_id"].as_string()
+    chosen = guests.c.team_id.in_(teams) & (guests.c.kind == "qemu")
+    rows = tx.connection.execute(select(guests.c.id, system.label("system")).where(chosen))
+    return {row.id: row.system for row in rows if row.system}

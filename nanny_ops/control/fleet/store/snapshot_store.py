@@ -1,0 +1,201 @@
+"""Snapshots and backups that orders made, and other snapshots with our prefix."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from sqlalchemy import ColumnElement, Row, delete, func, insert, or_, select, update
+
+from nanny_ops.control.db.database import DELETE_BATCH, Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, snapshots
+from nanny_ops.control.db.transaction import has_prefix
+from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.protocol.operation import OPEN
+
+#: States in which a snapshot or backup may still exist.
+EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
+#: Those of them for snapshots and backups made by our orders.
+MANAGED_STATES = ("made", "kept", "rolled_back")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Snapshot:
+    """One row; ``scope`` is a cluster, or the agent of a node outside one. Instants in microseconds."""
+
+    id: str
+    team_id: str
+    scope: str
+    target: str
+    vmid: int
+    kind: str
+    name: str
+    agent_id: str
+    state: str
+    state_at: int
+    created_at: int
+    storage: str = ""
+    operation_id: str | None = None
+    upid: str = ""
+    reason: str = ""
+    removed_by: str | None = None
+    made_at: int | None = None
+    seen_at: int | None = None
+    expires_at: int | None = None
+
+
+@dataclass(frozen=True)
+class CreatingPatch:
+    """The patch that a snapshot names as its creator."""
+
+    id: str
+    agent_id: str
+    status: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Filter:
+    """Filter for snapshots and backups; empty fields match everything. ``before`` is the latest time of creation."""
+
+    guest_id: str = ""
+    vmid: int | None = None
+    agent_id: str = ""
+    cluster: str = ""
+    operation_id: str = ""
+    kind: str = ""
+    states: Sequence[str] = ()
+    before: int | None = None
+    id_prefix: str = ""
+
+
+def named(tx: Tx, scope: str, vmid: int, kind: str, name: str) -> Snapshot | None:
+    """Find a snapshot or backup by its name in Proxmox VE."""
+    condition = (snapshots.c.scope == scope) & (snapshots.c.vmid == vmid)
+    return _to_snapshot(tx, condition & (snapshots.c.kind == kind) & (snapshots.c.name == name))
+
+
+def find(tx: Tx, key: str, teams: Collection[str]) -> Snapshot | None:
+    """Find a snapshot or backup of these teams by our id."""
+    return _to_snapshot(tx, (snapshots.c.id == key) & snapshots.c.team_id.in_(teams))
+
+
+def put(tx: Tx, row: Snapshot, *, known: bool) -> None:
+    """Insert a row, or update the row with its id."""
+    values = vars(row)
+    condition = snapshots.c.id == row.id
+    tx.connection.execute(
+        update(snapshots).where(condition).values(**values) if known else insert(snapshots).values(values)
+    )
+
+
+def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:
+    """Return all snapshots and backups of some guests of a scope, oldest first."""
+    found: list[Snapshot] = []
+    for chunk in chunks(sorted(vmids)):
+        chosen = (snapshots.c.scope == scope) & snapshots.c.vmid.in_(chunk)
+        oldest = select(snapshots).where(chosen).order_by(snapshots.c.created_at, snapshots.c.id)
+        found += [Snapshot(**row._mapping) for row in tx.connection.execute(oldest)]
+    return found
+
+
+def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int) -> tuple[list[Snapshot], int]:
+    """Return a page, newest first, and the total number."""
+    chosen = _filtered(teams, wanted)
+    newest = func.coalesce(snapshots.c.made_at, snapshots.c.created_at).desc()
+    rows = tx.connection.execute(
+        select(snapshots).where(chosen).order_by(newest, snapshots.c.id).limit(limit).offset(offset)
+    )
+    total = tx.connection.execute(select(func.count()).select_from(snapshots).where(chosen)).scalar_one()
+    return [Snapshot(**row._mapping) for row in rows], total
+
+
+def expired(tx: Tx, now: int, limit: int) -> list[Snapshot]:
+    """Return expired snapshots and backups made by our orders, oldest first."""
+    due = snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.kind == "snapshot") & (snapshots.c.expires_at <= now)
+    rows = tx.connection.execute(select(snapshots).where(due).order_by(snapshots.c.expires_at).limit(limit))
+    return [Snapshot(**row._mapping) for row in rows]
+
+
+def guests_of(tx: Tx, rows: Collection[Snapshot]) -> dict[tuple[str, int], Row[Any]]:
+    """Return the guests of some rows, with their bodies, by scope and number."""
+    found: dict[tuple[str, int], Row[Any]] = {}
+    for scope in {row.scope for row in rows}:
+        for chunk in chunks(sorted({row.vmid for row in rows if row.scope == scope})):
+            chosen = (guests.c.scope == scope) & guests.c.vmid.in_(chunk)
+            found.update({(scope, row.vmid): row for row in tx.connection.execute(select(guests).where(chosen))})
+    return found
+
+
+def in_use(tx: Tx, rows: Collection[Snapshot], now: int) -> set[str]:
+    """Return the operations of some rows that may still roll back their guest: open ones, or with a held target."""
+    found: set[str] = set()
+    for chunk in chunks(sorted({row.operation_id for row in rows if row.operation_id})):
+        busy = operations.c.status.in_(OPEN) | (operations.c.held_until > now)
+        chosen = operations.c.id.in_(chunk) & busy
+        found.update(tx.connection.execute(select(operations.c.id).where(chosen)).scalars())
+    return found
+
+
+def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[str, str, str], Row[Any]]:
+    """Return the facts of a section by scope, agent and object; an empty object applies to all others."""
+    chosen = facts.c.scope.in_(scopes) & (facts.c.section == section)
+    rows = tx.connection.execute(select(facts).where(chosen))
+    return {(row.scope, row.agent_id, row.object): row for row in rows}
+
+
+def find_creating_patch(tx: Tx, operation_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
+    """Find the patch of this team's guest that a snapshot names as its creator."""
+    chosen = (operations.c.id == operation_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
+    columns = (operations.c.id, operations.c.agent_id, operations.c.status)
+    row = tx.connection.execute(select(*columns).where(chosen & (operations.c.kind == "patch"))).first()
+    return None if row is None else CreatingPatch(**row._mapping)
+
+
+def rescope(tx: Tx, old: str, new: str) -> None:
+    """Move the rows of one scope into another; if both have the same snapshot, the row of the other scope is kept."""
+    existing = select(snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(snapshots.c.scope == new)
+    known = {tuple(row) for row in tx.connection.execute(existing)}
+    matching = select(snapshots.c.id, snapshots.c.vmid, snapshots.c.kind, snapshots.c.name).where(
+        snapshots.c.scope == old
+    )
+    for key, *what in tx.connection.execute(matching).all():
+        condition = snapshots.c.id == key
+        if tuple(what) in known:
+            tx.connection.execute(delete(snapshots).where(condition))
+        else:
+            tx.connection.execute(update(snapshots).where(condition).values(scope=new))
+
+
+def delete_old(tx: Tx, before: int) -> int:
+    """Delete rows of snapshots that were gone before a time, a bounded number at once; return their number."""
+    old = snapshots.c.state.not_in(EXISTING_STATES) & (snapshots.c.state_at < before)
+    chunk = select(snapshots.c.id).where(old).limit(DELETE_BATCH)
+    return tx.connection.execute(delete(snapshots).where(snapshots.c.id.in_(chunk))).rowcount
+
+
+def _to_snapshot(tx: Tx, chosen: ColumnElement[bool]) -> Snapshot | None:
+    row = tx.connection.execute(select(snapshots).where(chosen)).first()
+    return None if row is None else Snapshot(**row._mapping)
+
+
+def _filtered(teams: Collection[str], wanted: Filter) -> ColumnElement[bool]:
+    chosen: ColumnElement[bool] = snapshots.c.team_id.in_(teams)
+    for name in ("vmid", "operation_id", "kind"):
+        if (value := getattr(wanted, name)) not in ("", None):
+            chosen &= snapshots.c[name] == value
+    if wanted.id_prefix:
+        chosen &= has_prefix(snapshots.c.id, "snapshot", wanted.id_prefix)
+    if wanted.states:
+        chosen &= snapshots.c.state.in_(wanted.states)
+    if wanted.before is not None:
+        chosen &= func.coalesce(snapshots.c.made_at, snapshots.c.created_at) < wanted.before
+    same_guest = (guests.c.scope == snapshots.c.scope) & (guests.c.vmid == snapshots.c.vmid)
+    if wanted.guest_id:
+        chosen &= select(guests.c.id).where(same_guest & (guests.c.id == wanted.guest_id)).exists()
+    if wanted.agent_id:  # the agent that made it, and the one that reports its guest now, since a guest may have moved
+        guest_ids = select(guests.c.id).where(same_guest & (guests.c.reported_by == wanted.agent_id)).exists()
+        chosen &= or_(snapshots.c.agent_id == wanted.agent_id, guest_ids)
+    if wanted.cluster:
+        known = select(clusters.c.id).where(clusters.c.cluster_name == wanted.cluster)
+        chosen &= (snapshots.c.scope == wanted.cluster) | snapshots.c.scope.in_(known)
+    return chosen

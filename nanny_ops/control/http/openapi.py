@@ -1,0 +1,175 @@
+"""The OpenAPI document: what FastAPI generates, completed with the error responses."""
+
+import json
+import re
+from typing import Any
+
+from fastapi import FastAPI
+from fastapi.openapi.utils import get_openapi
+
+from nanny_ops.control.http.problem import FLAT
+
+#: Paths that need no token.
+SIGN_IN = frozenset(
+    {
+        "/api/auth",
+        "/api/auth/login",
+        "/api/auth/token",
+        "/api/auth/refresh",
+        "/api/auth/dev_login",
+    }
+)
+PUBLIC = frozenset({"/health", "/health/ready", "/metrics", "/api/health", "/api/config", "/api/auth/config"}) | SIGN_IN
+#: Paths where a token is optional.
+OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent"), ("get", "/health/dependencies")})
+INSTANT = "2026-01-31T02:00:00.000Z"
+MEANINGS = {
+    400: ("bad_request", "BAD_REQUEST", "The request cannot be understood, or a field is wrong"),
+    401: (
+        "unauthorized",
+        "AUTH_FAILED",
+        "The token is missing, malformed, expired or not issued by this control plane",
+    ),
+    403: ("forbidden", "AUTH_UNAUTHORIZED", "The token's holder may not do this, or was revoked"),
+    404: ("not_found", "DB_RECORD_NOT_FOUND", "Not found, or owned by another team"),
+    413: ("too_large", "PAYLOAD_TOO_LARGE", "The body is larger than allowed"),
+    422: ("validation_error", "VALIDATION_ERROR", "A field has a wrong value; details name it"),
+    429: ("rate_limited", "RATE_LIMIT_EXCEEDED", "Too often; see Retry-After"),
+    503: ("unavailable", "SERVICE_UNAVAILABLE", "Starting, draining or without database; see Retry-After"),
+}
+Operation = dict[str, Any]
+
+
+def install(app: FastAPI) -> None:
+    """Serve the completed document at ``/openapi.json``."""
+
+    def openapi() -> dict[str, Any]:
+        if app.openapi_schema is None:
+            app.state.routers.load_all()
+            document = get_openapi(title=app.title, version=app.version, summary=app.summary, routes=app.routes)
+            app.openapi_schema = complete(document)
+        return app.openapi_schema
+
+    app.openapi = openapi  # type: ignore[method-assign]  # FastAPI's documented way
+
+
+def complete(document: dict[str, Any]) -> dict[str, Any]:
+    """Add security schemes and error responses to every operation, and give the schemas readable names."""
+    document = _named(document)
+    parts = document.setdefault("components", {})
+    parts["securitySchemes"] = {"bearer": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}}
+    parts.setdefault("schemas", {}).update({"FlatError": _flat_schema(), "NestedError": _nested_schema()})
+    for path, operations in document["paths"].items():
+        for method, operation in operations.items():
+            _secure(path, method, operation)
+            _refuse(path, operation)
+    text = json.dumps(document)
+    for name in [name for name in parts["schemas"] if f'/schemas/{name}"' not in text]:
+        del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
+    return document
+
+
+def _named(document: dict[str, Any]) -> dict[str, Any]:
+    """Name the page schema of Agent AgentList instead of Listed_Agent_."""
+    text = json.dumps(document)
+    for found, name in (
+        (r"Listed_(\w+?)(?:Row)?_", r"\1List"),
+        (r"Envelope_(\w+?)_", r"\1Envelope"),
+        (r"Body_login_by_form", "LoginForm"),
+        (r"(\w+)-Input", r"\1Input"),
+        (r"(\w+)-Output", r"\1"),
+    ):
+        text = re.sub(rf'(?<=["/]){found}(?=")', name, text)
+    named: dict[str, Any] = json.loads(text)
+    return named
+
+
+def _secure(path: str, method: str, operation: Operation) -> None:
+    if path in PUBLIC and path != "/api/auth":
+        return
+    bearer: list[dict[str, list[str]]] = [{"bearer": []}]
+    operation["security"] = [{}, *bearer] if (method, path) in OPTIONAL or path == "/api/auth" else bearer
+
+
+def _refuse(path: str, operation: Operation) -> None:
+    responses = operation["responses"]
+    flat = FLAT.keys() <= responses.keys()
+    for name in FLAT:  # each error is listed by its status
+        responses.pop(name, None)
+    if flat or path in PUBLIC - SIGN_IN:
+        responses.pop("422", None)
+    for status in sorted(_statuses(path, operation, flat=flat)):
+        responses.setdefault(str(status), {"description": MEANINGS[status][2]})
+    for status, response in responses.items():
+        if status >= "400" and int(status) in MEANINGS | {409: ()}:
+            response["content"] = {
+                "application/json": {
+                    "schema": _reference(operation, flat),
+                    "examples": _examples(int(status), flat=flat),
+                }
+            }
+
+
+def _statuses(path: str, operation: Operation, *, flat: bool) -> set[int]:
+    found = {503}
+    if "security" in operation:
+        found |= {401, 403, 429}
+    if "{" in path:
+        found.add(404)
+    if "requestBody" in operation:
+        found |= {400, 413, 429} | (set() if flat else {422})
+    elif operation.get("parameters"):
+        found |= {400} if flat else {400, 422}  # 400 for text that no database stores
+    return found
+
+
+def _reference(operation: Operation, flat: bool) -> dict[str, Any]:
+    schema = {"$ref": f"#/components/schemas/{'Flat' if flat else 'Nested'}Error"}
+    # An agent that calls an operator's route, or the reverse, gets errors in its own format.
+    other = {"$ref": f"#/components/schemas/{'Nested' if flat else 'Flat'}Error"}
+    return {"anyOf": [schema, other]} if operation.get("security") else schema
+
+
+def _examples(status: int, *, flat: bool) -> dict[str, Any]:
+    if status not in MEANINGS:
+        return {}
+    name, code, text = MEANINGS[status]
+    trace = {"timestamp": INSTANT, "trace_id": "4bf92f3577b34da6a3ce929d0e0e4736"}
+    context = {"request_path": "/api/patches", "user_agent": "curl/8"}
+    example = {
+        "code": code,
+        "message": text,
+        "severity": "low",
+        "user_message": text,
+        "details": {},
+        "context": context,
+    }
+    body = {"error": name, "error_description": text, **trace} if flat else {"error": {**example, **trace}}
+    return {name: {"value": body}}
+
+
+def _flat_schema() -> dict[str, Any]:
+    text = {"type": "string"}
+    properties = {
+        "error": text,
+        "error_description": text,
+        "timestamp": text,
+        "trace_id": text,
+        "details": {"type": "object"},
+    }
+    return {"type": "object", "required": ["error", "error_description", "timestamp"], "properties": properties}
+
+
+def _nested_schema() -> dict[str, Any]:
+    text = {"type": "string"}
+    inner = {
+        "type": "object",
+        "required": ["code", "message", "severity", "user_message", "timestamp", "trace_id", "details", "context"],
+        "properties": {
+            **dict.fromkeys(("code", "message", "user_message", "timestamp", "trace_id"), text),
+            "severity": {"type": "string", "enum": ["low", "medium", "high", "critical"]},
+            "details": {"type": "object"},
+            "context": {"type": "object"},
+        },
+    }
+    return {"type": "object", "required": ["error"], "properties": {"error": inner}}

@@ -1,0 +1,1 @@
+"""Investigations: their turns, the advice of models, and what starts one."""

@@ -1,0 +1,127 @@
+"""What the control plane knows of an investigation's target: facts with their age, usage, and recent changes."""
+
+import json
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import metrics_store as metrics
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.fleet import fleet, history
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.inventory import UNNAMED
+
+#: Events that may explain a problem, with their descriptions.
+CHANGES = {
+    "patch.ended": "patch",
+    "reboot.ended": "reboot",
+    "restart.ended": "service restart",
+    "guest.migrated": "migrated",
+    "guest.resized": "resized",
+    "guest.started": "started",
+    "guest.stopped": "stopped",
+    "node.offline": "offline",
+    "node.online": "online again",
+    "backup.failed": "backup failed",
+}
+CHANGE_PERIOD, USAGE_PERIOD = timedelta(days=7), timedelta(hours=1)
+#: Events that are read, and changes that are listed.
+MAX_EVENTS, MAX_CHANGES = 200, 10
+FACTS = ("name", "kind", "node", "status", "state_since", "ostype", "pve_version", "lock", "usage", "known")
+METRICS = ("cpu_usage", "cpu_cores", "memory_total", "memory_available", "swap_used", "disk_usage", "load_avg_5")
+
+
+def system_context(tx: Tx, operation: Operation, now: datetime) -> dict[str, Any]:
+    """Return the context for a model."""
+    agent = _agent(tx, operation)
+    host = {"name": agent.hostname, "platform": agent.platform, "kernel": agent.kernel_version}
+    return {
+        "now": stamp(now),
+        "target": operation.target,
+        "recent_changes": recent_changes(tx, operation, now),
+        "host": {**host, **_last_metrics(tx, agent, now)},
+        **_inventory(tx, agent, operation.vmid, now),
+    }
+
+
+def recent_changes(tx: Tx, operation: Operation, now: datetime) -> list[str]:
+    """Return what has happened to the target and its node in the last week, newest first."""
+    agent = _agent(tx, operation)
+    objects = {f"node/{_node_name(tx, agent)}", operation.target.replace(":", "/")}
+    subjects = [change.subject(operation.team_id)]
+    found = [
+        event
+        for name in objects
+        for event in events.page(tx, subjects, MAX_EVENTS, 0, kinds=list(CHANGES), about=name)[0]
+        if event.at >= micros(now - CHANGE_PERIOD) and _is_relevant(event.payload["record"], agent, objects)
+    ]
+    return [_describe(event) for event in sorted(found, key=lambda event: -event.seq)[:MAX_CHANGES]]
+
+
+def site_names(tx: Tx, operation: Operation) -> set[str]:
+    """Return the names of the team's clusters, nodes and guests, and the name and domain of the agent's host."""
+    names = {name for noun in ("cluster", "node") for name in proxmox.names(tx, [operation.team_id], noun).values()}
+    names.update(guest.name for guest in selection.guest_summaries(tx, [operation.team_id]))
+    return names.union(_agent(tx, operation).hostname.split(".", 1)) - {"localhost"}
+
+
+def _agent(tx: Tx, operation: Operation) -> Agent:
+    agent = agents.find(tx, operation.agent_id)
+    if agent is None:
+        raise NotFound(f"There is no agent '{operation.agent_id}'.")
+    return agent
+
+
+def _node_name(tx: Tx, agent: Agent) -> str:
+    reporter = inventory.reporter(tx, agent.id)
+    return reporter.node if reporter and reporter.node != UNNAMED else agent.hostname.partition(".")[0]
+
+
+def _is_relevant(record: dict[str, Any], agent: Agent, objects: set[str]) -> bool:
+    """Exclude dry runs, and guests with the same number in other clusters or on other standalone nodes."""
+    same_place = record["cluster"] == agent.cluster_pk and bool(agent.cluster_pk or f"node/{record['node']}" in objects)
+    return same_place and record["detail"].get("mode") != "dry-run"
+
+
+def _describe(event: events.Event) -> str:
+    record = event.payload["record"]
+    detail = record["detail"]
+    if event.kind == "guest.resized":
+        more = ", ".join(f"{name} from {size['from']} to {size['to']}" for name, size in detail.items())
+    elif event.kind == "guest.migrated":
+        more = f"from {detail['from']} to {detail['to']}"
+    else:
+        more = detail.get("outcome") or ""
+    return f"{from_micros(event.at):%Y-%m-%d %H:%M} UTC {record['object']}: {CHANGES[event.kind]} {more}".rstrip()
+
+
+def _last_metrics(tx: Tx, agent: Agent, now: datetime) -> dict[str, Any]:
+    readings, _ = metrics.page(tx, agent.id, [agent.team_id], (None, None), 1, 0)
+    if not readings:
+        return {}
+    values = json.loads(readings[0].body)
+    age = (micros(now) - readings[0].received_at) // 1_000_000
+    return {"age_seconds": age, **{name: values[name] for name in METRICS if name in values}}
+
+
+def _inventory(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> dict[str, Any]:
+    scope = agent.cluster_pk or agent.id
+    resource = proxmox.known_guest(tx, scope, vmid) if vmid else proxmox.known_node(tx, scope, _node_name(tx, agent))
+    if resource is None:
+        return {}
+    viewer = Person(agent.id, "", "", is_admin=False, roles={agent.team_id: "viewer"})
+    detail = (fleet.guest if vmid else fleet.node)(tx, viewer, resource.id, now)
+    facts = {name: detail[name] for name in FACTS if detail.get(name)}
+    facts |= {name: resource.body[name] for name in change.SIZES if name in resource.body}
+    facts["age_seconds"] = (micros(now) - resource.updated_at) // 1_000_000
+    usage = history.read(tx, history.parse_query(resource, "5min", stamp(now - USAGE_PERIOD), None, now))
+    return {"facts": facts, "recent_usage": usage["points"]}

@@ -1,0 +1,228 @@
+"""The turn loop of investigations: store the agent's results, decide, and store the next step or the diagnosis.
+
+No transaction is open while rules or a model decide. A decision is stored only if the transcript has not moved on, so
+repeated turns, a cancellation and a second control plane cannot add a step twice.
+"""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from functools import partial
+
+from msgspec import to_builtins
+
+from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import store, transcripts
+from nanny_ops.control.investigations.action import Approvals, proposed_actions
+from nanny_ops.control.investigations.context import recent_changes
+from nanny_ops.control.investigations.model import Decision
+from nanny_ops.control.investigations.planner import Planner
+from nanny_ops.control.investigations.step import check_step, limit_results, read_results
+from nanny_ops.control.investigations.transcripts import Transcript
+from nanny_ops.control.llm.placeholder import mask_text
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.support.process_metrics import ProcessMetrics
+from nanny_ops.errors import BadRequest, Conflict, Fenced, ModelFailed, ModelRateLimited
+from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, StepResults
+from nanny_ops.protocol.investigation import TokenUsage
+from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
+from nanny_ops.protocol.package_list import plain
+
+#: How long after the time limit the results of the last step are awaited; a trace takes up to a minute.
+GRACE = timedelta(seconds=90)
+#: Characters that are kept of a system's description, and of a cause as the order's reason.
+DESCRIPTION_CAP, REASON_CAP = 16_000, 500
+ABANDONED = "The agent did not continue within the time limit."
+
+
+@dataclass(frozen=True)
+class Turn:
+    """An agent's message; ``number`` is the step that it answers, None for whichever is open."""
+
+    content: str
+    number: int | None
+    #: Whether the agent gives commands to a shell on its host, as older agents do.
+    uses_shell: bool = False
+    read_results: Callable[[str, DiagnosticStep], StepResults] = read_results
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What an agent gets for a turn; ``turn`` is the number of its next one."""
+
+    content: DiagnosticStep | Diagnosis
+    turn: int
+    usage: TokenUsage
+    episode_id: str
+
+
+@dataclass
+class Investigator:
+    """Answers the turns of all investigations."""
+
+    database: Database
+    settings: Settings
+    counts: ProcessMetrics
+    planner: Planner
+    approvals: Approvals
+    clock: Callable[[], datetime]
+    _deciding: dict[tuple[str, int], asyncio.Task[Answer]] = field(default_factory=dict, init=False)
+
+    async def run_turn(self, caller: Principal, investigation_id: str, turn: Turn) -> Answer:
+        """Return the open step or the diagnosis. Raises NotFound, Forbidden, Conflict, BadRequest, ModelFailed."""
+        transcript = await self.database.read(lambda tx: _authorize(tx, caller, investigation_id, turn))
+        step = transcript.open_step
+        if transcript.description is None:
+            transcript = await self._update(transcript, partial(self._start, description=turn.content))
+        elif step and step.permitted and (turn.number is None or turn.number >= transcript.turn):
+            room = self.settings.investigation_max_bytes - transcript.output_bytes
+            results = await asyncio.to_thread(turn.read_results, turn.content, step.permitted)
+            results = await asyncio.to_thread(limit_results, results, room)
+            transcript = await self._update(
+                transcript, partial(transcripts.add_results, results=results, now=self.clock())
+            )
+        if answer := _answer(transcript, TokenUsage()):
+            return answer
+        # Agents give up on a slow model and repeat the turn; the repetition waits for the same request.
+        key = (investigation_id, transcript.turn)
+        if key not in self._deciding:
+            self._deciding[key] = asyncio.create_task(self._advance(transcript, uses_shell=turn.uses_shell))
+            self._deciding[key].add_done_callback(lambda _: self._deciding.pop(key))
+        return await asyncio.shield(self._deciding[key])
+
+    async def expire_overdue(self) -> None:
+        """End investigations whose agent has stopped taking turns, with what is known so far."""
+        for operation in await self.database.read(store.running):
+            if Transcript(operation).deadline + GRACE <= self.clock():
+                transcript = await self.database.read(partial(transcripts.load, operation=operation))
+                decision = await self.planner.conclude(transcript, ABANDONED)
+                await self._update(transcript, partial(self._store, decision=decision, status=Status.EXPIRED))
+
+    async def stop(self) -> None:
+        """Abandon the requests to models; the agents repeat their turns."""
+        tasks = list(self._deciding.values())
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _advance(self, transcript: Transcript, *, uses_shell: bool) -> Answer:
+        # An earlier decision may have been stored since the turn read the transcript.
+        transcript, usage = await self.database.read(partial(_reload, known=transcript)), TokenUsage()
+        while (answer := _answer(transcript, usage)) is None:  # repeats if a step is refused; the planner sets limits
+            try:
+                decision = await self.planner.decide(transcript)
+            except ModelFailed as error:
+                if not isinstance(error, ModelRateLimited):
+                    decision = await self.planner.conclude(transcript, error.message)
+                    await self._update(transcript, partial(self._store, decision=decision, status=Status.FAILED))
+                raise
+            transcript = await self._update(transcript, partial(self._store, decision=decision, uses_shell=uses_shell))
+            usage = decision.usage
+        return answer
+
+    async def _update(self, known: Transcript, change: Callable[[Tx, Transcript], None]) -> Transcript:
+        """Apply a change unless the investigation has ended or moved on; return its current transcript."""
+
+        def write(tx: Tx) -> tuple[Transcript, bool]:
+            current = _reload(tx, known)
+            if current.operation.status in ENDED or _position(current) != _position(known):
+                return current, False
+            change(tx, current)
+            return current, current.operation.status in ENDED
+
+        transcript, ended = await self.database.write(write)
+        if ended:
+            operations.count_end(self.counts, transcript.operation)
+        return transcript
+
+    def _start(self, tx: Tx, transcript: Transcript, description: str) -> None:
+        agent, operation_id = _agent_of(transcript.operation), transcript.operation.id
+        if transcript.operation.status != Status.RUNNING:  # older agents do not acknowledge orders
+            lease.acknowledge(tx, agent, operation_id, Ack(state="running"), self.clock())
+            transcript.operation = investigation.get(tx, agent, operation_id)
+        transcripts.add_description(tx, transcript, mask_text(description[:DESCRIPTION_CAP]), self.clock())
+
+    def _store(
+        self,
+        tx: Tx,
+        transcript: Transcript,
+        decision: Decision,
+        status: Status = Status.COMPLETED,
+        *,
+        uses_shell: bool = False,
+    ) -> None:
+        now, content = self.clock(), decision.content
+        if isinstance(content, DiagnosticStep):
+            transcripts.add_step(
+                tx, transcript, check_step(transcript, content, decision.provider, now, uses_shell=uses_shell), now
+            )
+            return
+        transcript.operation = _finish(tx, transcript, content, decision.provider, status, now)
+        if status is Status.COMPLETED:
+            self.approvals.complete(tx, transcript.operation, content, now)
+
+
+def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> Transcript:
+    operation = investigation.get(tx, caller, investigation_id)
+    if isinstance(caller, Person):
+        caller.require(operation.team_id, "operator", "patch")
+        if operation.claim or "approval" in operation.request:
+            raise Fenced("Only its agent may take the turns of this investigation.")
+    if turn.uses_shell and operation.status in ENDED:
+        raise _ended_error(operation)
+    if turn.uses_shell and operation.vmid is not None:
+        raise BadRequest("The investigation of a guest needs an agent that sends the field 'turn'.")
+    return transcripts.load(tx, operation)
+
+
+def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
+    """Return the open step or the diagnosis, None if a decision is due. Raises Conflict after another end."""
+    operation, step = transcript.operation, transcript.open_step
+    if operation.status in ENDED and operation.status != Status.COMPLETED:
+        raise _ended_error(operation)
+    content = investigation.diagnosis_of(operation) or (step.permitted if step else None)
+    return Answer(content, transcript.turn, usage, transcript.episode_id) if content else None
+
+
+def _finish(
+    tx: Tx, transcript: Transcript, diagnosis: Diagnosis, provider: str, status: Status, now: datetime
+) -> Operation:
+    result = {
+        "resolution": f"{diagnosis.root_cause}\n{diagnosis.resolution_plan}".strip(),
+        "diagnosis": replace(diagnosis, recent_changes=recent_changes(tx, transcript.operation, now)),
+        "actions": proposed_actions(diagnosis),
+        "provider": provider,
+        "steps": len(transcript.steps),
+        "tokens": transcript.tokens,
+    }
+    outcome = {
+        Status.COMPLETED: Outcome.PARTIAL if diagnosis.partial else Outcome.OK,
+        Status.FAILED: Outcome.MODEL_FAILED,
+        Status.EXPIRED: Outcome.TIMED_OUT,
+    }[status]
+    reason = plain(" ".join((diagnosis.partial or diagnosis.root_cause).split()))[:REASON_CAP]
+    return operations.move(
+        tx, transcript.operation, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
+    )
+
+
+def _reload(tx: Tx, known: Transcript) -> Transcript:
+    return transcripts.load(tx, investigation.get(tx, _agent_of(known.operation), known.operation.id))
+
+
+def _position(transcript: Transcript) -> tuple[bool, int, bool]:
+    return transcript.description is None, len(transcript.steps), transcript.open_step is None
+
+
+def _agent_of(operation: Operation) -> HostAgent:
+    return HostAgent(operation.agent_id, operation.team_id, "")
+
+
+def _ended_error(operation: Operation) -> Conflict:
+    return Conflict(f"The investigation has ended as {operation.status}. {operation.reason}", status=operation.status)

@@ -1,0 +1,201 @@
+"""Investigations as orders: how they are placed, shown and reported as failed. ``investigator`` answers their turns.
+
+An investigation that an agent creates itself is not sent back to it, or it would run twice.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from msgspec import convert
+
+from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.diagnosis import Diagnosis, Scope
+from nanny_ops.protocol.feature import INVESTIGATION
+from nanny_ops.protocol.inventory import UNNAMED
+from nanny_ops.protocol.investigation import (
+    DEFAULT_TIMEOUT,
+    IN_PROGRESS,
+    Investigation,
+    InvestigationRecord,
+    InvestigationReport,
+    InvestigationRequest,
+    ProposedAction,
+)
+from nanny_ops.protocol.operation import ENDED, Status
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.realtime import INVESTIGATIONS
+
+
+class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Investigation]):
+    """Investigations of hosts and guests."""
+
+    name = "investigation"
+    noun = "investigation"
+    id_prefix = "inv"
+    request, result, response = InvestigationRequest, InvestigationReport, Investigation
+    channel = INVESTIGATIONS
+
+    def apply_settings(self, request: InvestigationRequest, settings: Settings) -> InvestigationRequest:
+        """Return a request with the default time limit if it has none."""
+        return replace(request, timeout_seconds=request.timeout_seconds or settings.investigation_timeout_seconds)
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: InvestigationRequest, now: datetime) -> Draft:
+        """Return the target and the spec of a request. Raises Conflict, ValidationFailed."""
+        del person
+        draft = _draft(tx, agent, request)
+        policy.require_allowed(tx, agent, self.name, draft.vmid, now)
+        return draft
+
+    def to_record(self, operation: Operation) -> InvestigationRecord:
+        """Return an investigation as its agent gets it."""
+        return InvestigationRecord(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            user_prompt=operation.request["issue"],
+            status=operation.status,
+            priority=operation.request["priority"],
+            created_at=stamp(from_micros(operation.created_at)),
+            scope=scope_of(operation),
+            target=operation.target,
+            vmid=str(operation.vmid or ""),
+            timeout_seconds=timeout_of(operation),
+            expires_at=stamp(from_micros(operation.expires_at)),
+        )
+
+    def to_response(self, operation: Operation) -> Investigation:
+        """Return an investigation as users and agents see it."""
+        result = operation.result or {}
+        return Investigation(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            issue=operation.request["issue"],
+            user_prompt=operation.request["issue"],
+            status=IN_PROGRESS if operation.status == Status.RUNNING else operation.status,
+            outcome=operation.outcome,
+            reason=operation.reason,
+            priority=operation.request["priority"],
+            created_at=stamp(from_micros(operation.created_at)),
+            updated_at=stamp(from_micros(operation.updated_at)),
+            resolution=result.get("resolution"),
+            target=operation.target,
+            created_by=operation.created_by,
+            finished_at=stamp_micros(operation.finished_at),
+            diagnosis=diagnosis_of(operation),
+            actions=convert(result.get("actions", []), list[ProposedAction]),
+            provider=result.get("provider", ""),
+            steps=result.get("steps", 0),
+            tokens=result.get("tokens", 0),
+        )
+
+    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[Investigation]:
+        """Return investigations with the current state of their actions."""
+        return [self.to_detail(tx, operation, now) for operation in found]
+
+    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> Investigation:
+        """Return an investigation with the current state of its actions."""
+        del now
+        response = self.to_response(operation)
+        return replace(response, actions=[_current(tx, action) for action in response.actions])
+
+
+KIND = InvestigationKind()
+
+
+def scope_of(operation: Operation) -> Scope:
+    """Return what an investigation may examine."""
+    if operation.vmid is None:
+        return Scope()
+    return Scope(type="vm" if operation.target.startswith("qemu:") else "container", vmid=operation.vmid)
+
+
+def timeout_of(operation: Operation) -> int:
+    """Return the time limit in seconds; release 0.1.0 stored none."""
+    return int(operation.request.get("timeout_seconds", DEFAULT_TIMEOUT))
+
+
+def diagnosis_of(operation: Operation) -> Diagnosis | None:
+    """Return the diagnosis, or None if there is none."""
+    stored = (operation.result or {}).get("diagnosis")
+    return convert(stored, Diagnosis) if stored else None
+
+
+def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: datetime) -> Operation:
+    """Place an investigation that an agent starts itself. Raises NotFound, Forbidden, Conflict, ValidationFailed."""
+    if caller.id != request.agent_id:
+        raise Forbidden("An agent may only ask for an investigation of its own machine.")
+    agent = agents.get(tx, caller.id, caller.teams)
+    if agent is None:
+        raise NotFound(f"There is no agent '{caller.id}'.")
+    if agent.status == "revoked":
+        raise Conflict("This agent was revoked; it takes no orders.")
+    expires_at = order.parse_expiry(request.expires_at, now, KIND.lifetime)
+    return operations.create(tx, order.build(KIND.name, agent, _draft(tx, agent, request), caller.id, expires_at, now))
+
+
+def get(tx: Tx, caller: Principal, investigation_id: str) -> Operation:
+    """Return an investigation of a person's teams or of the agent. Raises NotFound, and Forbidden for agents."""
+    if isinstance(caller, Person):
+        return order.get(tx, caller, plain(investigation_id), KIND.name)
+    return order.get_own(tx, caller, plain(investigation_id), KIND.name)
+
+
+def report(
+    tx: Tx, agent: HostAgent, investigation_id: str, result: InvestigationReport, now: datetime
+) -> tuple[Operation, bool]:
+    """End an open investigation with its agent's report; return it, and whether this ended it. Raises Fenced."""
+    operation = get(tx, agent, investigation_id)
+    if operation.status in ENDED:
+        return operation, False
+    if result.lease or result.claim:  # agents of release 0.1.0 send neither
+        lease.check(operation, result.lease, result.claim)
+    return operations.move(tx, operation, Status.FAILED, now, outcome=result.outcome, reason=plain(result.reason)), True
+
+
+def _draft(tx: Tx, agent: Agent, request: InvestigationRequest) -> Draft:
+    if not request.issue.strip():
+        raise ValidationFailed("issue: describe the problem, such as 'PostgreSQL is slow'.", field="issue")
+    target = order_target.find(tx, agent, request.vmid)
+    if target.guest is not None:
+        _require_running(tx, agent, target.guest)
+    if target.vmid is not None and INVESTIGATION not in agent.features:
+        raise Conflict(f"The agent on {agent.hostname} cannot investigate guests; update it.", features=[INVESTIGATION])
+    spec = {
+        "issue": request.issue.replace("\0", "\N{REPLACEMENT CHARACTER}"),
+        "priority": request.priority,
+        "timeout_seconds": request.timeout_seconds or DEFAULT_TIMEOUT,
+    }
+    return Draft(target=target.name, vmid=target.vmid, spec=spec)
+
+
+def _require_running(tx: Tx, agent: Agent, guest: Guest) -> None:
+    name = f"Guest {guest.vmid} ({guest.name})"
+    if guest.status == "stopped":
+        raise Conflict(f"{name} is stopped. Start it, or investigate its node {guest.node}.", vmid=guest.vmid)
+    reporter = inventory.reporter(tx, agent.id)
+    if reporter is not None and reporter.node not in {"", UNNAMED, guest.node}:
+        raise Conflict(f"{name} runs on {guest.node}; only an agent on that node can investigate it.", vmid=guest.vmid)
+
+
+def _current(tx: Tx, action: ProposedAction) -> ProposedAction:
+    """Return an action as dropped if its check has failed, expired or was cancelled."""
+    check = store.find(tx, action.check_id) if action.state == "checking" else None
+    if check is None or check.status not in ENDED or check.status == Status.COMPLETED:
+        return action
+    return replace(action, state="dropped", reason=f"The check did not complete. {check.reason}")

@@ -1,0 +1,56 @@
+"""Investigations: ask, watch the steps, read the evidence, approve an action."""
+
+from typing import Any
+
+from fastapi import Response
+
+from nanny_ops.control.activity import order_history
+from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.page import Paging
+from nanny_ops.control.investigations import kind as service
+from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.investigations.api import investigation as api
+from nanny_ops.protocol.investigation import effect
+
+router = make_router("/console/investigations")
+
+
+@router.get("")
+async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
+    """Show investigations, newest first."""
+    wanted = order_history.visible(visit.person, "investigation")
+    found = await visit.control.database.read(lambda tx: order_history.page(tx, wanted, paging.limit, paging.offset))
+    return visit.render("investigation_list.html", listed=paging.of(*found))
+
+
+@router.post("")
+async def create_investigation(visit: AsVisit) -> Response:
+    """Start an investigation."""
+    sent = await visit.request.form()
+    created = await api.create_investigation(dict(sent), visit.person, visit.control, str(sent.get("key", "")))
+    return created if isinstance(created, Response) else visit.redirect(f"/console/investigations/{created.id}")
+
+
+@router.get("/{investigation_id}")
+async def show_investigation(visit: AsVisit, investigation_id: str, command: str = "") -> Response:
+    """Show an investigation; operators also get its steps, with the whole output of one ``command``."""
+
+    def read(tx: Tx) -> dict[str, Any]:
+        order = service.get(tx, visit.person, investigation_id)
+        is_operator = order.team_id in visit.person.teams_as("operator")
+        return {
+            "row": order_history.with_names(tx, [order])[0],
+            "investigation": service.KIND.to_detail(tx, order, visit.now),
+            "is_operator": is_operator,
+            "steps": transcript.read_steps(tx, visit.person, order.id, visit.now) if is_operator else [],
+        }
+
+    return visit.render("investigation.html", **await visit.control.database.read(read), effect=effect, whole=command)
+
+
+@router.post("/{investigation_id}/actions/{number}/approve")
+async def approve_action(visit: AsVisit, investigation_id: str, number: int) -> Response:
+    """Approve a proposed action."""
+    await api.approve_investigation_action(investigation_id, number, visit.person, visit.control)
+    return visit.back("Approved. The action runs if a new check confirms it.")

@@ -1,0 +1,53 @@
+"""Queries about investigations; these are operations, and their transcripts are order events."""
+
+from collections.abc import Collection
+
+from sqlalchemy import ColumnElement, delete, func, select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.patch import order_events
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.protocol.operation import Status
+
+#: Types of order events that followers of an order are not sent.
+TRANSCRIPT, TOKENS = "transcript", "tokens"
+_INVESTIGATION = operations.c.kind == "investigation"
+_RUNNING = operations.c.status == Status.RUNNING
+
+
+def running(tx: Tx) -> list[Operation]:
+    """Return the investigations of all teams that are in progress."""
+    return _select(tx, _INVESTIGATION & _RUNNING)
+
+
+def targets_since(tx: Tx, team_id: str, created_by: str, since: int) -> set[tuple[str, str]]:
+    """Return agent and target of the investigations that somebody has started since a time."""
+    chosen = (operations.c.team_id == team_id) & _INVESTIGATION & (operations.c.created_at > since)
+    query = select(operations.c.agent_id, operations.c.target).where(chosen & (operations.c.created_by == created_by))
+    return {(row.agent_id, row.target) for row in tx.connection.execute(query)}
+
+
+def patches_since(tx: Tx, outcomes: Collection[str], since: int) -> list[Operation]:
+    """Return the patches of all teams that have ended with one of these outcomes since a time."""
+    ended = (operations.c.finished_at >= since) & operations.c.outcome.in_(outcomes)
+    return _select(tx, (operations.c.kind == "patch") & ended)
+
+
+def tokens_since(tx: Tx, since: int) -> int:
+    """Return the tokens that the orders of all teams have used since a time."""
+    uses_models = operations.c.kind.in_(("investigation", "run", "generation"))
+    recent = select(operations.c.id).where(uses_models & (_RUNNING | (operations.c.finished_at >= since)))
+    chosen = order_events.c.order_id.in_(recent) & (order_events.c.type == TOKENS) & (order_events.c.at >= since)
+    total = select(func.sum(order_events.c.data["tokens"].as_integer())).where(chosen)
+    return int(tx.connection.execute(total).scalar() or 0)
+
+
+def drop_transcripts(tx: Tx, order_ids: Collection[str]) -> None:
+    """Delete the commands and outputs of these orders."""
+    chosen = order_events.c.order_id.in_(order_ids) & (order_events.c.type == TRANSCRIPT)
+    tx.connection.execute(delete(order_events).where(chosen))
+
+
+def _select(tx: Tx, chosen: ColumnElement[bool]) -> list[Operation]:
+    return [Operation(**row._mapping) for row in tx.connection.execute(select(operations).where(chosen))]

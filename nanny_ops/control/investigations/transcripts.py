@@ -1,0 +1,164 @@
+"""The transcript of an investigation, kept in the events of its order so that any control plane can continue it."""
+
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from msgspec import convert, to_builtins
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations.store import TOKENS, TRANSCRIPT
+from nanny_ops.control.orders import output
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import from_micros, micros, parse_stamp
+from nanny_ops.protocol.diagnosis import Scope, StepResults
+from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationStep
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.watch import STEP
+
+#: The provider of steps and diagnoses that no model has written.
+RULES = "rules"
+#: Upper bound on the events of one type, and characters of a step's reasoning that followers see.
+MAX_EVENTS, REASON_CAP = 1000, 500
+
+
+@dataclass
+class Transcript:
+    """An investigation so far; ``description`` is the agent's first message, None before it arrives."""
+
+    operation: Operation
+    description: str | None = None
+    steps: list[InvestigationStep] = field(default_factory=list)
+    tokens: int = 0
+    episode_id: str = ""
+    notes: list[str] = field(default_factory=list)
+
+    @property
+    def question(self) -> str:
+        """Return the problem as it was described, and what operators have added since."""
+        return "\n".join([self.operation.request["issue"], *self.notes])
+
+    @property
+    def scope(self) -> Scope:
+        """Return what may be examined."""
+        return investigation.scope_of(self.operation)
+
+    @property
+    def deadline(self) -> datetime:
+        """Return the time from which no step is started."""
+        started = from_micros(self.operation.started_at or self.operation.created_at)
+        return started + timedelta(seconds=investigation.timeout_of(self.operation))
+
+    @property
+    def open_step(self) -> InvestigationStep | None:
+        """Return the step whose results are missing."""
+        return self.steps[-1] if self.steps and self.steps[-1].results is None else None
+
+    @property
+    def turn(self) -> int:
+        """Return the number of steps that the agent was given."""
+        return sum(step.permitted is not None for step in self.steps)
+
+    @property
+    def rule_results(self) -> list[StepResults]:
+        """Return the results of the steps of the rules."""
+        return [step.results for step in self.steps if step.provider == RULES and step.results is not None]
+
+    @property
+    def model_steps(self) -> list[InvestigationStep]:
+        """Return the steps of models."""
+        return [step for step in self.steps if step.provider != RULES]
+
+    @property
+    def output_bytes(self) -> int:
+        """Return the size of the output of all commands."""
+        results = [result for step in self.steps if step.results for result in step.results.command_results]
+        return sum(len(result.output.encode()) for result in results)
+
+
+def load(tx: Tx, operation: Operation) -> Transcript:
+    """Read the transcript of an investigation."""
+    transcript = Transcript(operation)
+    for event in events.of_order(tx, operation.id, 0, MAX_EVENTS, type_=TRANSCRIPT):
+        if "step" in event.data:
+            transcript.steps.append(convert(event.data["step"], InvestigationStep))
+        elif "results" in event.data:
+            transcript.steps[-1] = replace(transcript.steps[-1], results=convert(event.data["results"], StepResults))
+        elif "note" in event.data:
+            transcript.notes.append(event.data["note"])
+        else:
+            transcript.description = event.data["description"]
+    for event in events.of_order(tx, operation.id, 0, MAX_EVENTS, type_=TOKENS):
+        transcript.tokens += event.data["tokens"]
+        transcript.episode_id = transcript.episode_id or event.data["episode_id"]
+    return transcript
+
+
+def read_steps(tx: Tx, person: Person, investigation_id: str, now: datetime) -> list[InvestigationStep]:
+    """Return the steps of an investigation with the output of their commands. Raises NotFound, Forbidden."""
+    return load(tx, output.readable(tx, person, plain(investigation_id), "investigation", "steps", now)).steps
+
+
+def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:
+    """Store the agent's description of its system."""
+    transcript.description = description
+    events.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
+
+
+def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: datetime) -> None:
+    """Store an operator's hint, once. Raises Conflict if rules and models would not read that much."""
+    if note in transcript.notes:
+        return
+    if len(transcript.question) + len(note) >= MAX_ISSUE:
+        raise Conflict(f"A problem and its hints may have {MAX_ISSUE} characters; shorten the hint.")
+    transcript.notes.append(note)
+    events.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
+
+
+def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
+    """Store a step; a fully refused one ends at once."""
+    transcript.steps.append(step)
+    progress = _progress(step, "running", step.requested.reasoning, now)
+    events.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
+    if step.permitted is None:
+        add_results(tx, transcript, StepResults(), now)
+
+
+def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datetime) -> None:
+    """Store the results of the open step, together with what was refused of it."""
+    step = transcript.steps[-1]
+    merged = StepResults(
+        command_results=[*results.command_results, *step.refused.command_results],
+        ebpf_results=[*results.ebpf_results, *step.refused.ebpf_results],
+    )
+    transcript.steps[-1] = replace(step, results=merged)
+    progress = _progress(step, "ok" if step.permitted else "failed", _summary(merged), now)
+    events.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now))
+
+
+def add_tokens(tx: Tx, operation: Operation, tokens: int, episode_id: str, now: datetime) -> None:
+    """Store the token usage of a request to a model."""
+    events.emit(tx, operation, TOKENS, {"tokens": tokens, "episode_id": episode_id}, micros(now))
+
+
+def _progress(step: InvestigationStep, outcome: str, reason: str, now: datetime) -> tuple[str, dict[str, Any]]:
+    return STEP, {
+        "number": step.number,
+        "name": f"step {step.number}",
+        "outcome": outcome,
+        "reason": plain(" ".join(reason[:REASON_CAP].split())),
+        "started_at": step.started_at,
+        "duration_ms": max(0, (now - parse_stamp(step.started_at)) // timedelta(milliseconds=1)),
+    }
+
+
+def _summary(results: StepResults) -> str:
+    ran = {
+        "commands": [result.status == "exited" for result in results.command_results],
+        "traces": [result.success for result in results.ebpf_results],
+    }
+    return ", ".join(f"{sum(done)} of {len(done)} {noun} ran" for noun, done in ran.items() if done)

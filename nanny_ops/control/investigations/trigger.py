@@ -1,0 +1,105 @@
+"""Investigations that start automatically: on a schedule, and after a patch whose probe has failed."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import lru_cache
+
+import structlog
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store import team_store as team
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import store
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.feature import INVESTIGATION
+from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_batch import Select
+
+log = structlog.get_logger()
+#: What such investigations have as ``created_by``.
+SCHEDULE, FAILED_PATCH = "schedule", "failed-patch"
+ROUTINE_QUESTION = "Scheduled check: is anything wrong?"
+PROBE_OUTCOMES = (Outcome.UNHEALTHY.value, Outcome.ROLLED_BACK.value, Outcome.ROLLBACK_FAILED.value)
+#: How long after a patch an investigation is attempted; a guest may be reported as stopped after a rollback.
+PATCH_PERIOD = timedelta(minutes=10)
+
+
+@dataclass(frozen=True)
+class Trigger:
+    """An investigation that is due; its ``key`` keeps two control planes from both placing it."""
+
+    created_by: str
+    team_id: str
+    key: str
+    request: InvestigationRequest
+
+
+def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
+    """Return a request for a target such as ``host`` or ``lxc:101``."""
+    vmid = "" if target == "host" else target.replace(":", "-")
+    return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:MAX_ISSUE])
+
+
+def open_investigations(tx: Tx, agent_id: str) -> list[Operation]:
+    """Return the investigations of an agent that have not ended."""
+    return [operation for operation in operations.open_of(tx, agent_id) if operation.kind == "investigation"]
+
+
+def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
+    """Yield an investigation for each recent patch with a failed probe that has none yet."""
+    for patch in store.patches_since(tx, PROBE_OUTCOMES, micros(now - PATCH_PERIOD)):
+        probes = (patches.report_of(tx, patch.id) or {}).get("probes") or []
+        failed = sorted({probe["name"] for probe in probes if probe["healthy"] is False and probe["stage"] != "before"})
+        agent = agents.find(tx, patch.agent_id)
+        done = store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or 0) - 1)
+        if failed and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
+            issue = f"Probes failed after {patch.id} ({patch.outcome}): {', '.join(failed)}. {patch.reason}"
+            request = replace(request_for(agent.id, patch.target, issue), priority="high")
+            yield Trigger(FAILED_PATCH, patch.team_id, patch.id, request)
+
+
+def scheduled(tx: Tx, settings: Settings, now: datetime) -> Iterator[Trigger]:
+    """Yield an investigation for each running target with the tag that had none within the interval."""
+    interval = timedelta(hours=settings.investigation_schedule_hours)
+    tagged = Select(kinds=["host", "lxc", "qemu"], tags=[settings.investigation_schedule_tag])
+    period = int(now.timestamp() // interval.total_seconds())
+    for team_id in team.every(tx):
+        done = store.targets_since(tx, team_id, SCHEDULE, micros(now - interval))
+        for candidate in selection.choose(tx, team_id, tagged, Select(), start_stopped=False).targets:
+            agent, target = candidate.agent, candidate.target
+            if agent is not None and not is_silent(agent, now) and (agent.id, target) not in done:
+                request = replace(request_for(agent.id, target, ROUTINE_QUESTION), priority="low")
+                yield Trigger(SCHEDULE, team_id, f"{agent.id} {target} {period}", request)
+
+
+def place(tx: Tx, triggers: list[Trigger], settings: Settings, now: datetime) -> None:
+    """Place investigations; a scheduled one waits for a later call while its agent has another."""
+    busy: set[str] = set()
+    for trigger in triggers:
+        name, request = trigger.created_by, investigation.KIND.apply_settings(trigger.request, settings)
+        if name == SCHEDULE and (request.agent_id in busy or open_investigations(tx, request.agent_id)):
+            busy.add(request.agent_id)
+            continue
+        person = Person(name, name, name, is_admin=False, roles={trigger.team_id: "operator"})
+        try:
+            order.place(tx, person, "investigation", request, trigger.key, now)
+        except NannyError as error:
+            _log_refusal(trigger, error.message)
+
+
+@lru_cache(maxsize=4096)
+def _log_refusal(trigger: Trigger, reason: str) -> None:
+    """Log a refusal once, although each tick tries again."""
+    log.info("investigation not started", trigger=trigger.created_by, agent=trigger.request.agent_id, reason=reason)

@@ -1,0 +1,1 @@
+"""Node maintenance: guests are moved away, and the nodes of a cluster are patched one after the other."""

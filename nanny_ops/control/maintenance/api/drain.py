@@ -1,0 +1,20 @@
+"""Results of drain orders; users see these orders below ``/api/orders``."""
+
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.orders.api.order import Route, add_routes
+
+router = Router(prefix="/api/drains", tags=["maintenance"])
+
+add_routes(
+    router,
+    "drain",
+    result=Route(
+        "Store the result of a drain order, with the reading of a check. Idempotent; the first result is kept.",
+        {
+            403: {"description": "The order belongs to another agent"},
+            404: {"description": "No such order"},
+            409: {"description": "Another holds the lease"},
+        },
+        {"guests have moved": {"value": {"outcome": "ok", "lease": 1}}},
+    ),
+)

@@ -1,0 +1,288 @@
+"""Node maintenance: start, pause, resume, abort and show. Its steps are in ``maintenance_step``."""
+
+import uuid
+from dataclasses import asdict, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.accounts import audit, request_key
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import member as maintenance_member
+from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import step as maintenance_step
+from nanny_ops.control.maintenance import store
+from nanny_ops.control.maintenance.run import MaintenanceRun
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.orders.order_kind import OrderKind, Verb
+from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.orders.store.lease_store import NOT_STARTED
+from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.maintenance import (
+    MAX_NODES,
+    Maintenance,
+    MaintenanceAction,
+    MaintenanceNode,
+    MaintenanceRequest,
+)
+from nanny_ops.protocol.operation import OPEN, Outcome, Status
+from nanny_ops.protocol.order import OrderResult
+
+ACTIONS: dict[str, list[MaintenanceAction]] = {
+    "running": ["pause", "abort"],
+    "paused": ["resume", "abort"],
+    "halted": ["resume", "abort"],
+    "aborting": ["abort"],
+}
+#: The state that an action leads to; repeating it there changes nothing.
+REACHED = {"pause": "paused", "resume": "running", "abort": "aborted"}
+MAX_AGENTS = 100_000
+
+
+class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
+    """The parent of the drain, patch and reboot orders of some nodes."""
+
+    name = "maintenance"
+    noun = "maintenance"
+    request, response = MaintenanceRequest, Maintenance
+    placed_by = "POST /api/maintenances or 'nanny-ops node patch run'"
+
+    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+        """Handle the result of the current step and order the next one."""
+        run = MaintenanceRun(tx, operation, now)
+        next_at = maintenance_step.advance(run)
+        run.save()
+        return next_at
+
+    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+        """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
+        run = MaintenanceRun(tx, parent, now)
+        node = run.node
+        if node is None or not node.drained or child.request.get("action") in ("check", "start"):
+            return ""
+        moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
+        other = store.conflicting_order(tx, run.progress.scope, moved, micros(now))
+        if other:
+            return f"The order {other} is still running in this cluster."
+        return maintenance_member.evaluate_gate(run, node).reason
+
+    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
+        """Abort, so that cancelling the order migrates all guests back. Raises Conflict."""
+        return _act(MaintenanceRun(tx, operation, now), "abort", "a cancellation")
+
+    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+        """Return the entry with the nodes and the mode."""
+        nodes = " ".join(node.name for node in store.progress_of(operation).nodes)
+        detail = {"nodes": nodes, "mode": operation.request["policy"]["mode"]}
+        return f"maintenance.{verb}", detail | ({"outcome": operation.outcome} if verb == "end" else {})
+
+    def to_response(self, operation: Operation) -> Maintenance:
+        """Return a maintenance with its nodes."""
+        progress = store.progress_of(operation)
+        return Maintenance(
+            id=operation.id,
+            team_id=operation.team_id,
+            state=progress.state,
+            status=operation.status,
+            outcome=operation.outcome,
+            reason=operation.reason,
+            request=msgspec.convert(operation.request, MaintenanceRequest),
+            schedule_id=operation.request["schedule_id"],
+            nodes=progress.nodes,
+            actions=ACTIONS.get(progress.state, []),
+            created_by=operation.created_by,
+            created_at=stamp(from_micros(operation.created_at)),
+            finished_at=stamp_micros(operation.finished_at),
+        )
+
+
+KIND = MaintenanceKind()
+
+
+def place(tx: Tx, person: Person, request: MaintenanceRequest, key: str, now: datetime) -> tuple[Operation, bool]:
+    """Start a maintenance unless the same key has; return it, and whether it is new. Raises as :func:`start`."""
+    idempotency = request_key.read(person, key, request)
+    if (earlier := order.find_repeated(tx, KIND.name, idempotency, now)) is not None:
+        return order.get(tx, person, earlier.id), False
+    started = start(tx, person, request, now)
+    return operations.change(tx, started, request_key=idempotency.name, request_digest=idempotency.digest), True
+
+
+def start(
+    tx: Tx,
+    person: Person,
+    request: MaintenanceRequest,
+    now: datetime,
+    *,
+    schedule_id: str = "",
+    not_after: datetime | None = None,
+) -> Operation:
+    """Start a maintenance. Raises Forbidden, NotFound, Conflict, ValidationFailed, NoScriptForTarget."""
+    found = _find_agents(tx, person, request)
+    request = replace(request, team_id=found[0].team_id, until=stamp(not_after) if not_after else _until(request, now))
+    nodes = [MaintenanceNode(name=agent.hostname.partition(".")[0], agent_id=agent.id) for agent in found]
+    operation = Operation(
+        id=f"maintenance-{uuid.uuid4()}",
+        team_id=request.team_id,
+        agent_id="",
+        kind=KIND.name,
+        status=Status.RUNNING.value,
+        target="fleet",
+        request={**asdict(request), "schedule_id": schedule_id},
+        result=msgspec.to_builtins(store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
+        created_by=person.id,
+        created_at=micros(now),
+        updated_at=micros(now),
+        started_at=micros(now),
+        expires_at=NEVER,
+    )
+    run = MaintenanceRun(tx, operation, now)
+    _check(run)
+    operations.create(tx, operation)
+    run.emit("created")
+    wakeup.add(tx, operation, micros(now))
+    return operation
+
+
+def act(
+    tx: Tx, person: Person, key: str, action: MaintenanceAction, now: datetime, *, force: bool = False
+) -> Operation:
+    """Pause, resume or abort; with ``force`` an abort undoes nothing. Raises NotFound, Forbidden, Conflict."""
+    operation = order.get(tx, person, key, KIND.name)
+    KIND.authorize(person, operation.team_id)
+    return _act(MaintenanceRun(tx, operation, now), action, person.email, force=force)
+
+
+def state(tx: Tx, maintenance_id: str) -> str:
+    """Return the state of a maintenance; one that retention has deleted counts as completed."""
+    found = orders.find(tx, maintenance_id)
+    return "completed" if found is None else store.progress_of(found).state
+
+
+def set_deadline(tx: Tx, maintenance_id: str, not_after: datetime, now: datetime) -> None:
+    """Replace the time limit of an open maintenance, as when its schedule is paused or its next window opens."""
+    found = orders.find(tx, maintenance_id)
+    locked = None if found is None else orders.get(tx, found.id, KIND.name, [found.team_id])
+    if locked is None or locked.status not in OPEN or locked.request["until"] == stamp(not_after):
+        return
+    run = MaintenanceRun(tx, operations.change(tx, locked, request={**locked.request, "until": stamp(not_after)}), now)
+    run.progress.overrun &= not_after <= now
+    if (child := run.child()) is not None and child.status in NOT_STARTED:
+        run.withdraw_child("The time limit of its maintenance was changed.")
+        maintenance_step.rewind(run)
+    wakeup.add(tx, run.save(), micros(now))
+
+
+def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
+    """Abort the open maintenance of a schedule, if it has one."""
+    last = store.last_of_schedule(tx, schedule_id)
+    locked = None if last is None else orders.get(tx, last.id, KIND.name, [last.team_id])
+    if locked is not None and locked.status in OPEN:
+        _act(MaintenanceRun(tx, locked, now), "abort", "its schedule")
+
+
+def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: bool = False) -> Operation:
+    before = run.progress.state
+    if before == REACHED[action] or (before == "aborting" and action == "abort" and not force):
+        return run.operation
+    if action not in ACTIONS.get(before, []):
+        raise Conflict(f"The maintenance is {before}; you cannot {action} it.", state=before)
+    if action == "pause":
+        run.withdraw_child("The maintenance was paused.")
+        run.set_state("paused", "paused", f"Paused by {actor}.")
+    elif action == "resume":
+        maintenance_step.rewind(run)
+        run.set_state("aborting" if run.progress.aborted_by else "running", "resumed", f"Resumed by {actor}.")
+    else:
+        _abort(run, actor, force=force)
+    audit.note(run.tx, f"maintenance.{action}", run.operation.id, run.now, run.operation.team_id, force=force)
+    wakeup.add(run.tx, run.operation, micros(run.now))
+    return run.save()
+
+
+def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
+    run.withdraw_child("The maintenance was aborted.")
+    run.progress.aborted_by, node = actor, run.node
+    if force and node is not None and node.drained:
+        guests = ", ".join(str(guest.vmid) for guest in node.guests) or "none"
+        node.reason = f"Check Ceph's noout flag, the HA maintenance mode of {node.name}, and its guests: {guests}."
+        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", node.reason, *node.notes]))
+    else:
+        maintenance_step.rewind(run)
+        run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")
+
+
+def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Agent]:
+    """Return the agents of the named nodes, each once."""
+    if not 1 <= len(request.nodes) <= MAX_NODES:
+        raise ValidationFailed(f"nodes: name 1 to {MAX_NODES} nodes.", field="nodes")
+    named = request.team_id
+    teams = [person.team_for("operator", "patch", named)] if named else person.teams_for("operator", "patch")
+    known: dict[str, list[Agent]] = {}
+    for agent in agents.page(tx, teams, MAX_AGENTS, 0)[0]:
+        host = agent.hostname.lower()
+        for name in {agent.id, host, host.partition(".")[0]} if agent.status != "revoked" else ():
+            known.setdefault(name, []).append(agent)
+    found: dict[str, Agent] = {}
+    for name in request.nodes:
+        if not (fitting := known.get(name.strip().lower())):
+            raise NotFound(f"There is no node {name[:64]!r} with an agent; see 'nanny-ops agent list'.")
+        if len(fitting) > 1:
+            ids = ", ".join(agent.id for agent in fitting[:5])
+            raise ValidationFailed(f"nodes: several agents are called {name!r}; use one of {ids}.", field="nodes")
+        found[fitting[0].id] = fitting[0]
+    if len({agent.team_id for agent in found.values()}) > 1:
+        raise ValidationFailed("nodes: they are in different teams; start one maintenance for each.", field="nodes")
+    return list(found.values())
+
+
+def _until(request: MaintenanceRequest, now: datetime) -> str:
+    try:
+        return request.until and stamp(order.parse_expiry(request.until, now, timedelta(0)))
+    except ValidationFailed as error:
+        raise ValidationFailed(error.message.replace("expires_at", "until", 1), field="until") from None
+
+
+def _skipped_first(tx: Tx, nodes: list[MaintenanceNode], schedule_id: str) -> list[MaintenanceNode]:
+    """Put the nodes first that the schedule's last run left out, so that a short window starves none."""
+    last = store.last_of_schedule(tx, schedule_id) if schedule_id else None
+    earlier = store.progress_of(last).nodes if last is not None else []
+    rank = {node.agent_id: (node.state == "done", position) for position, node in enumerate(earlier)}
+    return sorted(nodes, key=lambda node: rank.get(node.agent_id, (False, 0)))
+
+
+def _check(run: MaintenanceRun) -> None:
+    """Run the checks of later steps now, before any guest has moved."""
+    if run.request.policy.expires_at:
+        raise ValidationFailed("policy.expires_at: use 'until' for a maintenance.", field="policy.expires_at")
+    if not all(pattern.isprintable() for pattern in run.request.service_tags):
+        raise ValidationFailed("service_tags: use printable characters only.", field="service_tags")
+    if not run.dry:
+        _require_no_other(run)
+    for node in run.progress.nodes:
+        maintenance_order.draft(run, node, "plan")
+        maintenance_order.draft(run, node, "scan")
+        maintenance_order.draft(run, node, "patch")
+        if run.request.reboot != "never":
+            maintenance_order.draft(run, node, "reboot")
+
+
+def _require_no_other(run: MaintenanceRun) -> None:
+    parent_order.lock(run.tx, run.operation.team_id)
+    wanted = {node.agent_id for node in run.progress.nodes}
+    for other in store.open_of_team(run.tx, run.operation.team_id):
+        progress = store.progress_of(other)
+        shared = [node.name for node in progress.nodes if node.agent_id in wanted]
+        if shared and other.request["policy"]["mode"] == "apply":
+            raise Conflict(
+                f"{shared[0]} is part of {other.id}, which is {progress.state}; let it end or abort it.", id=other.id
+            )

@@ -1,0 +1,77 @@
+"""The gate ``members``: a maintenance takes no member of a service down while another one is down.
+
+These count as down: a container while it moves, the node itself, and during its reboot the guests that stay.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store.patch_status_store import host_key
+from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import store
+from nanny_ops.control.maintenance.run import MaintenanceRun
+from nanny_ops.control.patching.availability import Availability, Obstacle
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.protocol.drain import Gate, gate
+from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
+
+OR_IGNORE = "move one to another node, or use --ignore-services"
+
+
+def evaluate_gate(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
+    """Return the gate for the changes that follow a node's current step. Raises NotFound."""
+    found = list(_obstacles(run, node))
+    failed = any(item.kind == "permanent" for item in found)
+    return gate("members", [*dict.fromkeys(item.reason for item in found)], "failed" if failed else "waiting")
+
+
+def busy_reason(run: MaintenanceRun, node: MaintenanceNode) -> str:
+    """Return which service another order is working on; this condition is temporary. Raises NotFound."""
+    return next((item.reason for item in _obstacles(run, node) if item.kind == "busy"), "")
+
+
+def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]:
+    if run.request.ignore_services or run.progress.aborted_by or node.step == "verify":
+        return
+    agent, fleet = maintenance_order.agent_of(run, node), _read_fleet(run)
+    scope = agent.cluster_pk or agent.id
+
+    def find(guests: Sequence[GuestPlacement]) -> list[Candidate]:
+        return [found for guest in guests if (found := fleet.find(_place(scope, guest)))]
+
+    staying = [guest for guest in node.guests if guest.method == "stay"]
+    containers = [guest for guest in node.guests if guest.kind == "lxc" and guest.method in ("restart", "ha")]
+    first_started: list[Place] = []
+    if node.step in ("settle", "restore"):
+        down = find([guest for guest in containers if guest.location != node.name])
+        first_started = [_place(scope, guest) for guest in staying if guest.vmid in run.progress.interrupted]
+    else:
+        host = fleet.find((scope, host_key(agent.id)))
+        rebooted = [*filter(None, [host]), *find(staying if maintenance_order.needs_reboot(run, node) else [])]
+        leaving = [guest for guest in containers if guest.location == node.name]
+        by_manager = leaving if maintenance_order.is_outdated(run, node) else []
+        managed = find([guest for guest in by_manager if guest.method == "ha"])
+        for cause, groups in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
+            if both := fleet.find_service_pair(groups):
+                yield Obstacle("permanent", f"{cause} both {both}; {OR_IGNORE}.")
+        down = [*rebooted, *find(leaving)]
+    yield from filter(None, (fleet.service_obstacle(machine, first_started) for machine in down))
+
+
+def _read_fleet(run: MaintenanceRun) -> Availability:
+    """Count only what other maintenances take down; by whole clusters, two of them would wait for each other."""
+    team_id = run.operation.team_id
+    fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, placed=False, maintenances=False)
+    for other in store.open_of_team(run.tx, team_id):
+        if other.id == run.operation.id or not (other.result or {})["scope"]:
+            continue
+        progress = store.progress_of(other)
+        for node in (node for node in progress.nodes if node.drained):
+            down = [guest for guest in node.guests if guest.kind == "lxc" or guest.method == "stay"]
+            for place in (progress.scope, host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):
+                fleet.reserve(place, "drain")
+    return fleet
+
+
+def _place(scope: str, guest: GuestPlacement) -> Place:
+    return scope, f"{guest.kind}:{guest.vmid}"

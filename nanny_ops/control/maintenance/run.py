@@ -1,0 +1,123 @@
+"""A maintenance within one transaction: its progress, its events and its end."""
+
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.maintenance import plan, store
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store.lease_store import NOT_STARTED
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+
+
+class MaintenanceRun:
+    """Changes are made in memory and stored by :meth:`save`."""
+
+    def __init__(self, tx: Tx, operation: Operation, now: datetime) -> None:
+        """Decode an order of the kind maintenance."""
+        self.tx, self.operation, self.now = tx, operation, now
+        self.request = msgspec.convert(operation.request, MaintenanceRequest)
+        self.progress = store.progress_of(operation)
+        self.reason = operation.reason
+        self.dry = self.request.policy.mode != "apply"
+        self.until = parse_stamp(self.request.until) if self.request.until else None
+
+    @property
+    def node(self) -> MaintenanceNode | None:
+        """Return the current node; all nodes are planned before the first one is changed."""
+        left = [node for node in self.progress.nodes if node.state in ("pending", "running")]
+        return min(left, key=lambda node: node.step != "plan", default=None)
+
+    def child(self) -> Operation | None:
+        """Return the order of the current step, locked so that its agent cannot begin it meanwhile."""
+        child_id = self.progress.child_id
+        return orders.get(self.tx, child_id, None, [self.operation.team_id]) if child_id else None
+
+    def withdraw_child(self, reason: str) -> None:
+        """Cancel the current step, unless it is a patch, reboot or restoration that has begun.
+
+        A cancelled evacuation finishes its running migrations, and holds the node's lease until then.
+        """
+        child = self.child()
+        if child is None or child.status not in OPEN:
+            return
+        if child.status in NOT_STARTED or child.request.get("action") in ("check", "evacuate"):
+            operations.cancel(self.tx, child, reason, self.now)
+            self.progress.child_id = ""
+
+    def evacuating_until(self, node: MaintenanceNode) -> int:
+        """Return until when, in microseconds, a cancelled evacuation may be finishing its migrations; else 0."""
+        order = orders.find(self.tx, node.orders["evacuate"]) if "evacuate" in node.orders else None
+        return (order.held_until if order else None) or 0
+
+    def go(self, node: MaintenanceNode, step: NodeStep) -> None:
+        """Make a step the next one of a node."""
+        node.step, self.progress.child_id, self.progress.retry_at = step, "", 0
+
+    def set_state(self, state: MaintenanceState, event: str, reason: str) -> None:
+        """Change the state; a cluster in which nothing is changed is released."""
+        self.progress.state, self.reason = state, reason
+        self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, 0, ""
+        if not any(node.drained for node in self.progress.nodes):
+            self.progress.scope = ""
+        self.emit(event, self.node)
+
+    def halt(self, node: MaintenanceNode, reason: str) -> None:
+        """Stop until a user resumes or aborts; a dry run records the reason and continues with the next node."""
+        if self.dry:
+            self.finish_node(node, "failed", reason)
+        else:
+            self.set_state("halted", "halted", f"{node.name}, {node.step}: {reason}")
+
+    def finish_node(self, node: MaintenanceNode, state: NodeState, reason: str) -> None:
+        """End the work on a node and release its cluster."""
+        node.state, node.reason, node.drained = state, reason, False
+        progress = self.progress
+        progress.scope, progress.child_id, progress.interrupted = "", "", []
+        progress.waiting_since, progress.retry_at, progress.start = None, 0, ""
+        self.emit("node_done", node, node_state=state, reason=reason)
+
+    def end(self, outcome: Outcome, reason: str) -> None:
+        """End the order; nodes that have not started are skipped, and downtime beyond the plan is named."""
+        reason = " ".join([reason, *plan.downtime(self.progress.nodes)])
+        for node in self.progress.nodes:
+            if node.state in ("pending", "running"):
+                node.state = "failed" if node.drained else "skipped"
+        if outcome is Outcome.CANCELLED:
+            self.progress.state, status = "aborted", Status.CANCELLED
+        elif outcome in GOOD:
+            self.progress.state, status = "completed", Status.COMPLETED
+        else:
+            self.progress.state, status = "failed", Status.FAILED
+        self.reason, self.progress.scope = reason, ""
+        self.operation = operations.move(
+            self.tx, self.operation, status, self.now, outcome=outcome.value, reason=reason
+        )
+        self.emit("ended", outcome=outcome.value)
+
+    def emit(self, event: str, node: MaintenanceNode | None = None, **more: Any) -> None:
+        """Log a fleet event; a plan that a user has asked for has none."""
+        order, name = self.operation, node.name if node else ""
+        if self.dry and not order.request["schedule_id"]:
+            return
+        detail = {"state": self.progress.state, "node": name, "step": node.step if node else "", "reason": self.reason}
+        detail |= {"schedule_id": order.request["schedule_id"], **more}
+        names = ", ".join(item.name for item in self.progress.nodes)[:255]
+        change_event = change.Change(f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail)
+        change.emit(self.tx, change.Place(order.team_id, "", None, ""), [change_event], micros(self.now))
+
+    def save(self) -> Operation:
+        """Store the progress if it has changed, and return the order."""
+        result = msgspec.to_builtins(self.progress)
+        if (result, self.reason) != (self.operation.result, self.operation.reason):
+            self.operation = operations.change(
+                self.tx, self.operation, result=result, reason=self.reason, updated_at=micros(self.now)
+            )
+        return self.operation

@@ -1,0 +1,334 @@
+"""The state machine of a maintenance: handle the result of one step and order the next, in one transaction.
+
+    plan (all nodes), then for each node:
+    scan, check, evacuate, confirm, patch, [confirm, reboot], settle, restore, verify
+
+The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates.
+"""
+
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from nanny_ops.control.maintenance import guest as guests
+from nanny_ops.control.maintenance import member as members
+from nanny_ops.control.maintenance import order as orders
+from nanny_ops.control.maintenance import plan, store
+from nanny_ops.control.maintenance.run import MaintenanceRun
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import kernel, package
+from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.drain import ClusterReading, Gate
+from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+
+#: Steps that must start within MAX_READING_AGE after their gates have passed, and the step that evaluates these gates.
+GUARDS: dict[NodeStep, NodeStep] = {"evacuate": "check", "patch": "confirm", "reboot": "confirm"}
+MAX_READING_AGE = timedelta(minutes=2)
+RETURNING = ("settle", "restore", "verify")
+#: Minimum and maximum time between two readings of a closed gate.
+MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
+#: A child's end wakes its parent, unless the child has moved to another team.
+FALLBACK = timedelta(minutes=10)
+#: How long the order that starts guests waits for a node that is late from its reboot.
+LATE_BOOT = timedelta(days=1)
+NO_TIME = "It was not expected to end in time."
+ACTIVITY: dict[NodeStep, str] = {
+    "plan": "reading the cluster",
+    "scan": "looking for updates",
+    "check": "checking the gates",
+    "evacuate": "moving the guests away",
+    "confirm": "checking the drained node",
+    "patch": "installing updates",
+    "reboot": "rebooting",
+    "settle": "waiting for services, HA and Ceph",
+    "restore": "bringing the guests back",
+    "verify": "checking the gates again",
+}
+REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
+
+
+def advance(run: MaintenanceRun) -> datetime | None:
+    """Advance until a step must wait; return the latest time for the next call."""
+    _handle_window_end(run)
+    if run.progress.state == "paused" and run.node is not None:
+        guests.locate(run, run.node)
+    next_at = None
+    while next_at is None and run.progress.state in ("running", "aborting"):
+        node = run.node
+        if node is None or (run.progress.aborted_by and not node.drained):
+            _end(run)
+            break
+        try:
+            next_at = _step(run, node)
+        except REFUSALS as error:
+            run.halt(node, error.message)
+    if run.progress.state in ("halted", "paused") and run.node is not None:
+        with suppress(*REFUSALS):  # a resume or an abort reports it
+            _start_at_rest(run, run.node)
+    if run.operation.status in OPEN and run.until is not None and run.now < run.until:
+        return min(next_at or run.until, run.until)
+    return next_at
+
+
+def rewind(run: MaintenanceRun) -> None:
+    """Prepare a paused or halted maintenance to continue: old readings are dropped, and a failed step is repeated."""
+    node, child = run.node, run.child()
+    if node is None or (child is not None and child.status in OPEN):
+        return
+    # A late result may show success; a failure during a pause has not been reported yet.
+    counts = child is not None and (child.outcome in GOOD or run.progress.state == "paused")
+    if counts and node.step in ("patch", "reboot"):
+        return
+    if node.step in RETURNING:
+        run.go(node, "settle")
+    else:
+        run.go(node, node.step if node.step in ("plan", "scan") else "check")
+
+
+def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
+    """Make one transition; return a time if there is nothing more to do now."""
+    if (child := run.child()) is not None:
+        if child.status in OPEN:
+            return run.now + FALLBACK
+        _handle_result(run, node, child)
+        return None
+    if run.progress.aborted_by and node.step not in RETURNING:
+        run.go(node, "settle")
+    if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > micros(run.now):
+        return min(from_micros(not_before), run.now + MAX_RETRY)
+    latest = orders.latest_start(run, node)
+    if latest is not None and latest <= run.now:
+        if node.drained:
+            run.go(node, "settle")
+        else:
+            run.finish_node(node, "skipped", NO_TIME)
+        return None
+    if node.step == "check" and (reason := members.busy_reason(run, node) or _hold_cluster(run, node)):
+        run.reason = f"{node.name}: waiting. {reason}"
+        return run.now + 3 * MIN_RETRY
+    _place(run, node, latest)
+    return None
+
+
+def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> str:
+    """Keep other maintenances and rollouts out of a node's cluster; return why that is not possible now."""
+    agent, parent = orders.agent_of(run, node), run.operation
+    scope = agent.cluster_pk or agent.id
+    if scope in store.busy_scopes(run.tx, parent.team_id, parent.id) or rollouts.is_busy(run.tx, scope):
+        return "Another maintenance or a rollout is working in its cluster."
+    run.progress.scope = scope
+    return ""
+
+
+def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) -> None:
+    wait = (
+        MAX_READING_AGE
+        if node.step in GUARDS or run.dry
+        else max(MAX_READING_AGE, timedelta(seconds=run.request.wait_seconds))
+    )
+    expires = min(run.now + wait, latest or run.now + wait)
+    task: orders.Task = "start" if run.progress.start == "due" else node.step
+    child = replace(orders.draft(run, node, task), expires_at=micros(expires))
+    once = node.step in ("patch", "reboot")  # the other steps read, or do only what is still to be done
+    child = order.place_step(run.tx, child, node.agent_id, run.now) if once else operations.create(run.tx, child)
+    run.progress.child_id = node.orders[node.step] = child.id
+    node.state, node.drained = "running", node.drained or node.step == "evacuate"
+    if not run.progress.retry_at:
+        run.reason = f"{node.name}: {ACTIVITY[node.step]}."
+        run.emit("step", node, operation_id=child.id)
+
+
+def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
+    action = child.request.get("action")
+    if action not in (None, "check") and (body := (child.result or {}).get("reading")):
+        node.guests = plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+    if action == "start":  # if it has failed, the restoration tries again and reports it
+        run.progress.start = "tried"
+        run.go(node, "settle")
+    elif run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
+        run.go(node, "settle")
+    elif never_started or child.outcome == Outcome.BLOCKED:
+        run.progress.waiting_since = run.progress.waiting_since or child.created_at
+        run.go(node, GUARDS.get(node.step, node.step))
+        _wait(run, node, child.reason)
+    elif action == "check" and child.outcome in GOOD:
+        _handle_reading(run, node, child)
+    elif child.outcome in GOOD:
+        run.progress.waiting_since = None
+        _handle_success(run, node, child)
+    elif node.step == "scan" and child.outcome == Outcome.QUARANTINED and run.request.policy.repair and not run.dry:
+        run.go(node, "check")
+    else:
+        run.halt(node, f"{child.id} ended as {child.outcome}. {child.reason}".strip())
+
+
+def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    report = (patches.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
+    if child.kind == "patch":
+        node.package_count = (child.result or {}).get("package_count")
+        node.reboot_required = report.get("reboot_required")
+    only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
+    match node.step:
+        case "scan" if only_reboot and (futile := kernel.futile_reason(run.tx, child, report)):
+            node.guests, node.kept_stopped, node.notes = [], [], []
+            run.finish_node(node, "failed", futile)
+        case "scan" if run.dry:
+            closed = _describe(node.gates)
+            run.finish_node(node, "failed" if closed else "done", closed)
+        case "scan" if node.package_count == 0 and not orders.needs_reboot(run, node):
+            node.guests, node.kept_stopped, node.notes = [], [], []
+            left = package.describe_left(run.tx, child.agent_id, child.target)
+            run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
+        case "scan":
+            run.go(node, "check")
+        case "evacuate":
+            if not (child.result or {}).get("reading"):
+                node.guests = [plan.moved(guest) for guest in node.guests]
+            run.go(node, "confirm")
+        case "patch":
+            node.patched = True
+            run.go(node, "confirm" if orders.needs_reboot(run, node) else "settle")
+        case "reboot":
+            node.rebooted, node.reboot_required = True, False
+            run.go(node, "settle")
+        case _:
+            node.reason = child.reason
+            run.go(node, "verify")
+
+
+def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+    if not (body := (child.result or {}).get("reading")):
+        run.halt(node, "The agent has sent no reading of the cluster.")
+        return
+    if from_micros(child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
+        run.progress.waiting_since = run.progress.waiting_since or micros(run.now)
+        _wait(run, node, "The reading of the cluster is too old.")
+        return
+    reading = msgspec.convert(body, ClusterReading)
+    rebooting, allow_loss = run.request.reboot != "never", run.request.allow_quorum_loss
+    cluster = plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
+    node.gates = [*cluster, *guests.update(run, node, reading), members.evaluate_gate(run, node)]
+    closed = [item for item in node.gates if _stops(run, node, item)]
+    if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
+        run.finish_node(node, "failed", _describe(closed))
+        run.end(Outcome.BLOCKED, f"Nothing was changed. {node.name}: {node.reason}")
+    elif closed and _must_start(run, node):
+        run.progress.start, run.progress.child_id = "due", ""
+    elif any(item.state == "failed" for item in closed):
+        run.halt(node, _describe(closed))
+    elif closed:
+        _wait(run, node, _describe(closed))
+    else:
+        _pass_gates(run, node, reading)
+
+
+def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    """Have the guests that a reboot has stopped started as soon as the node answers, although no step follows."""
+    progress, child = run.progress, run.child()
+    rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
+    if not rebooted or not progress.interrupted or progress.start or (child is not None and child.status in OPEN):
+        return
+    if not orders.is_outdated(run, node):
+        order = replace(orders.draft(run, node, "start"), expires_at=micros(run.now + LATE_BOOT))
+        progress.start, node.orders["settle"] = "tried", operations.create(run.tx, order).id
+
+
+def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    """Return whether guests that the reboot has stopped would stay down for a gate."""
+    down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
+    return down and node.step == "settle" and not run.progress.start and not orders.is_outdated(run, node)
+
+
+def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
+    """Return whether a gate keeps the current step from passing."""
+    if node.step == "plan":
+        return found.state == "failed" and not run.dry
+    # The cause of an abort must not block the guests from migrating back.
+    return found.state != "ok" and (not run.progress.aborted_by or found.name in ("services", "guests"))
+
+
+def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> None:
+    match node.step:
+        case "plan":
+            node.state, run.progress.waiting_since = "pending", None
+            run.go(node, "scan")
+        case "check":
+            run.go(node, "evacuate")
+        case "confirm" if not node.patched:
+            run.go(node, "patch")
+        case "confirm" if orders.needs_reboot(run, node):
+            running = {guest.vmid for guest in plan.running_here(reading)}
+            run.progress.interrupted = sorted(running.union(run.progress.interrupted))
+            run.go(node, "reboot")
+        case "confirm":
+            run.go(node, "settle")
+        case "settle":
+            run.go(node, "restore")
+        case _ if node.patched and not orders.needs_reboot(run, node):
+            _finish_patched(run, node)
+        case _:
+            left = "The reboot was left out." if node.patched else "The patch was not completed."
+            run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
+
+
+def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    """End a node that has its guests back; it is done only if it runs the kernel that it was rebooted for."""
+    reboot = order_store.find(run.tx, node.orders["reboot"]) if node.rebooted else None
+    state, problem = kernel.verify(orders.agent_of(run, node), reboot)
+    if state == "unknown" and not run.progress.aborted_by:
+        _wait(run, node, problem)
+    else:
+        run.finish_node(node, "failed" if state == "failed" else "done", f"{problem} {node.reason}".strip())
+
+
+def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
+    """Repeat the current step later, or halt if the maximum wait is over."""
+    progress = run.progress
+    progress.waiting_since, progress.child_id, progress.start = progress.waiting_since or micros(run.now), "", ""
+    waited = run.now - from_micros(progress.waiting_since)
+    left = timedelta(seconds=run.request.wait_seconds) - waited
+    if run.dry or left <= timedelta(0):
+        run.halt(node, reason)
+        return
+    run.reason = f"{node.name}: waiting. {reason}"
+    progress.retry_at = micros(run.now + min(max(MIN_RETRY, waited / 2), MAX_RETRY, left))
+
+
+def _describe(gates: list[Gate]) -> str:
+    return " ".join(f"Gate {item.name} ({item.state}): {item.reason}" for item in gates if item.state != "ok")
+
+
+def _handle_window_end(run: MaintenanceRun) -> None:
+    """Report an overrun once; end a stopped maintenance that has changed nothing, so that the next window can run."""
+    node = run.node
+    if run.until is None or run.now < run.until or node is None:
+        return
+    if node.drained and not run.progress.overrun:
+        run.progress.overrun = True
+        run.emit("overrun", node, reason=f"The time limit has passed, and {node.name} is still in maintenance.")
+    elif not node.drained and run.progress.state in ("paused", "halted"):
+        run.finish_node(node, "skipped", run.reason)
+        _end(run)
+
+
+def _end(run: MaintenanceRun) -> None:
+    nodes = run.progress.nodes
+    left = [node for node in nodes if node.state != "done"]
+    count = f"{len(nodes) - len(left)} of {len(nodes)} nodes are {'ready' if run.dry else 'done'}."
+    if run.progress.aborted_by:
+        run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are back. {count}")
+    elif left:
+        outcome = Outcome.PARTIAL if any(node.patched for node in nodes) else Outcome.BLOCKED
+        run.end(outcome, count if run.dry else f"{count} {left[0].name}: {left[0].reason or NO_TIME}")
+    else:
+        run.end(Outcome.OK if run.dry or any(node.patched for node in nodes) else Outcome.NOTHING_TO_DO, count)

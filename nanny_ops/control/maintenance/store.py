@@ -1,0 +1,81 @@
+"""Maintenances. Each is one order whose ``result`` holds its progress, so it needs no table of its own."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import Literal
+
+import msgspec
+from sqlalchemy import bindparam, select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceState
+from nanny_ops.protocol.operation import OPEN
+
+KIND = operations.c.kind == "maintenance"
+#: Earlier migrations of a node that its estimate is based on.
+HISTORY = 6
+_OPEN = select(operations).where(operations.c.team_id == bindparam("team"), KIND, operations.c.status.in_(OPEN))
+_SCOPES = _OPEN.with_only_columns(operations.c.id, operations.c.result["scope"].as_string().label("scope"))
+
+
+@dataclass(kw_only=True)
+class Progress:
+    """The state of a maintenance; times in microseconds."""
+
+    nodes: list[MaintenanceNode]
+    state: MaintenanceState = "running"
+    #: The cluster or standalone agent in which no other maintenance or rollout may start anything.
+    scope: str = ""
+    #: The order of the current step.
+    child_id: str = ""
+    aborted_by: str = ""
+    waiting_since: int | None = None
+    retry_at: int = 0
+    overrun: bool = False
+    #: Guests that ran on the current node when its reboot was ordered.
+    interrupted: list[int] = field(default_factory=list)
+    #: The order that starts these while a gate keeps the other guests away; it is tried once for each wait.
+    start: Literal["", "due", "tried"] = ""
+
+
+def progress_of(operation: Operation) -> Progress:
+    """Decode the progress of a maintenance."""
+    return msgspec.convert(operation.result, Progress)
+
+
+def open_of_team(tx: Tx, team_id: str) -> list[Operation]:
+    """Return a team's maintenances that have not ended."""
+    return [Operation(**row._mapping) for row in tx.connection.execute(_OPEN, {"team": team_id})]
+
+
+def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
+    """Return the clusters and standalone agents in which a maintenance, other than ``without``, holds a node."""
+    return {row.scope for row in tx.connection.execute(_SCOPES, {"team": team_id}) if row.id != without} - {""}
+
+
+def last_of_schedule(tx: Tx, schedule_id: str) -> Operation | None:
+    """Find the newest maintenance that a schedule has started."""
+    chosen = operations.c.agent_id.is_(None) & KIND & (operations.c.request["schedule_id"].as_string() == schedule_id)
+    newest = select(operations).where(chosen).order_by(operations.c.created_at.desc()).limit(1)
+    row = tx.connection.execute(newest).first()
+    return None if row is None else Operation(**row._mapping)
+
+
+def migration_seconds(tx: Tx, team_id: str, agent_id: str) -> int | None:
+    """Return the longest of a node's last evacuations and restorations; None if it has had none."""
+    chosen = (operations.c.team_id == team_id) & (operations.c.kind == "drain") & (operations.c.agent_id == agent_id)
+    chosen &= (operations.c.outcome == "ok") & (operations.c.request["action"].as_string() != "check")
+    query = select(operations.c.finished_at - operations.c.started_at).where(chosen)
+    spans = tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(HISTORY)).scalars()
+    return max((int(span) // 1_000_000 for span in spans if span is not None), default=None)
+
+
+def conflicting_order(tx: Tx, scope: str, vmids: Collection[int], now: int) -> str | None:
+    """Return the ID of an order that works in one of these guests, or reboots or patches a node of the scope."""
+    members = select(agents.c.id).where((agents.c.cluster_pk == scope) | (agents.c.id == scope))
+    disrupts = (operations.c.kind == "reboot") | (operations.c.request["mode"].as_string() == "apply")
+    chosen = (operations.c.held_until > now) & operations.c.agent_id.in_(members)
+    chosen &= operations.c.vmid.in_(vmids) | ((operations.c.target == "host") & disrupts)
+    return tx.connection.execute(select(operations.c.id).where(chosen).limit(1)).scalar()

@@ -1,0 +1,103 @@
+"""Notification targets: add, change, test, and see what was sent. ``{target}`` is an id or a name."""
+
+from typing import Any
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.notifications import message, outbox, sender, store
+from nanny_ops.control.notifications import target as service
+from nanny_ops.protocol.notification import (
+    DeliveryStatus,
+    NotificationChange,
+    NotificationDelivery,
+    NotificationRequest,
+    NotificationTarget,
+)
+
+router = Router(prefix="/api/notifications", tags=["notifications"])
+CONFLICT: dict[int | str, dict[str, Any]] = {
+    409: {"description": "The name is taken, a limit is reached, or the URL is lost"}
+}
+
+
+@router.post("", responses=CONFLICT | {404: {"description": "No such team"}}, status_code=201)
+async def create_notification_target(
+    body: NotificationRequest, person: AsPerson, control: Control
+) -> NotificationTarget:
+    """Add a target. The URL is never shown again, and a generated secret only here. Needs the role admin."""
+    person.team_for("admin", named=body.team_id)
+    endpoint = await sender.check(body.url)
+    return await control.database.write(lambda tx: service.create(tx, person, body, endpoint, control.clock()))
+
+
+@router.get("")
+async def list_notification_targets(person: AsPerson, control: Control, paging: Paging) -> Listed[NotificationTarget]:
+    """List targets by name."""
+    rows = await control.database.read(lambda tx: store.of_teams(tx, person.teams))
+    shown = rows[paging.offset : paging.offset + paging.limit]
+    return paging.of(await control.database.read(lambda tx: [service.to_response(tx, row) for row in shown]), len(rows))
+
+
+@router.get("/{target}")
+async def get_notification_target(target: str, person: AsPerson, control: Control) -> NotificationTarget:
+    """Show a target."""
+    return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, person, target)))
+
+
+@router.patch("/{target}", responses=CONFLICT)
+async def change_notification_target(
+    target: str, body: NotificationChange, person: AsPerson, control: Control
+) -> NotificationTarget:
+    """Change a target. Needs the role admin."""
+    await control.database.read(lambda tx: service.writable(tx, person, target))
+    endpoint = await sender.check(body.url) if body.url else None
+    changed = await control.database.write(
+        lambda tx: service.change(tx, person, target, body, endpoint, control.clock())
+    )
+    control.bus.wake()
+    return changed
+
+
+@router.delete("/{target}")
+async def delete_notification_target(target: str, person: AsPerson, control: Control) -> NotificationTarget:
+    """Delete a target with its pending messages. Needs the role admin."""
+    return await control.database.write(lambda tx: service.remove(tx, person, target, control.clock()))
+
+
+@router.post("/{target}/test")
+async def send_test_notification(target: str, person: AsPerson, control: Control) -> NotificationDelivery:
+    """Send a test message now, without retries; ``status`` shows whether it was accepted. Needs the role admin."""
+    now = control.clock()
+    row = await control.database.read(lambda tx: service.writable(tx, person, target))
+    await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))
+    sample = message.sample(row.name, now)
+    error = await outbox.attempt(control.database, row, sample, now)
+    return NotificationDelivery(
+        status="failed" if error else "sent",
+        attempts=1,
+        error=error.message if error else "",
+        created_at=sample.timestamp,
+        sent_at=None if error else sample.timestamp,
+        message=sample,
+    )
+
+
+@router.post("/{target}/retry")
+async def retry_notifications(target: str, person: AsPerson, control: Control) -> NotificationTarget:
+    """Send the failed and pending messages now. Needs the role admin."""
+    changed = await control.database.write(lambda tx: service.retry(tx, person, target, control.clock()))
+    control.bus.wake()
+    return changed
+
+
+@router.get("/{target}/deliveries")
+async def list_notification_deliveries(
+    target: str, person: AsPerson, control: Control, paging: Paging, status: DeliveryStatus | None = None
+) -> Listed[NotificationDelivery]:
+    """List the messages of the last 30 days, newest first."""
+    found, total = await control.database.read(
+        lambda tx: store.page(tx, service.visible(tx, person, target).id, paging.limit, paging.offset, status)
+    )
+    return paging.of([outbox.to_response(delivery) for delivery in found], total)

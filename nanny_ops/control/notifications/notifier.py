@@ -1,0 +1,95 @@
+"""Sends notifications when the event log grows or a retry is due; any number of control planes may run it."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+
+import structlog
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.notifications import store
+from nanny_ops.protocol.clock import micros
+
+log = structlog.get_logger()
+#: Seconds between two rounds: at least, so that a burst of events costs one; at most, since the clock may jump.
+MIN_SLEEP, MAX_SLEEP = 0.5, 60.0
+#: Seconds that attempts may take to finish at shutdown; an interrupted one is repeated.
+GRACE = 5
+#: Targets that are served at once.
+PARALLEL = 8
+
+
+@dataclass
+class Notifier:
+    """The loop of one control plane."""
+
+    database: Database
+    bus: Bus
+    clock: Callable[[], datetime]
+    _loop: "asyncio.Task[None] | None" = None
+    _sending: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
+    _woken: asyncio.Event = field(default_factory=asyncio.Event)
+    _slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(PARALLEL))
+
+    def start(self) -> None:
+        """Start the loop; the database must be open."""
+        self._loop = asyncio.create_task(self._run())
+
+    async def stop(self) -> None:
+        """Stop the loop, and give running attempts some time to finish."""
+        if (loop := self._loop) is not None:
+            self._loop = None
+            loop.cancel()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(GRACE):
+                    await asyncio.gather(loop, *self._sending.values(), return_exceptions=True)
+
+    async def _run(self) -> None:
+        stop_listening = self.bus.listen(self._woken.set)
+        try:
+            while True:
+                self._woken.clear()
+                (seconds,) = await asyncio.gather(self._round(), return_exceptions=True)
+                if isinstance(seconds, BaseException):
+                    log.error("notifications not queued", exc_info=seconds)
+                    seconds = GRACE
+                await asyncio.sleep(MIN_SLEEP)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(seconds):
+                        await self._woken.wait()
+        finally:
+            stop_listening()
+
+    async def _round(self) -> float:
+        """Fill the queues and start what is due; return the seconds until the next round."""
+        seconds = MAX_SLEEP
+        for target_id, not_before, unread in await self.database.read(store.with_work):
+            from nanny_ops.control.notifications import outbox  # not loaded without targets
+
+            if unread:
+                await self.database.write(partial(outbox.collect, target_id=target_id, now=self.clock()))
+                seconds = 0
+            if (wait := (not_before - micros(self.clock())) / 1_000_000) > 0:
+                seconds = min(seconds, wait)
+            elif target_id not in self._sending:
+                task = self._sending[target_id] = asyncio.create_task(self._drain(target_id), name=target_id)
+                task.add_done_callback(self._on_task_done)
+        return seconds
+
+    async def _drain(self, target_id: str) -> None:
+        from nanny_ops.control.notifications import outbox
+
+        more = True
+        while more:
+            async with self._slots:
+                more = self._loop is not None and await outbox.deliver(self.database, target_id, self.clock)
+
+    def _on_task_done(self, task: "asyncio.Task[None]") -> None:
+        del self._sending[task.get_name()]
+        self._woken.set()
+        if not task.cancelled() and (error := task.exception()):
+            log.error("notifications not sent", target=task.get_name(), exc_info=error)

@@ -1,0 +1,172 @@
+"""Notification targets and their queues."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from sqlalchemy import delete, exists, func, insert, select, union_all, update
+
+from nanny_ops.control.db.database import Tx, oldest
+from nanny_ops.control.db.tables.core import agents, events, operations
+from nanny_ops.control.db.tables.notification import notification_deliveries as deliveries
+from nanny_ops.control.db.tables.notification import notification_failures as failures
+from nanny_ops.control.db.tables.notification import notification_targets as targets
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.db.tables.schedule import offline_orders
+from nanny_ops.control.db.transaction import total_of
+from nanny_ops.control.patching.store import unprotected_store as unprotected
+
+_UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
+_QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
+_GUEST = (
+    select(func.max(guests.c.name))
+    .where(guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id), guests.c.vmid == operations.c.vmid)
+    .label("guest")
+)
+_WORK = select(targets.c.id, targets.c.not_before).where(targets.c.enabled, _UNREAD | _QUEUED).add_columns(_UNREAD)
+
+
+@dataclass(frozen=True)
+class Target:
+    """A target."""
+
+    id: str
+    team_id: str
+    name: str
+    type: str = ""
+    address: str = ""
+    sealed: str = ""
+    rules: list[Any] = field(default_factory=list)
+    events: list[str] = field(default_factory=list)
+    enabled: bool = False
+    created_at: int = 0
+    last_seq: int = 0
+    not_before: int = 0
+    claim: str = ""
+    last_sent_at: int | None = None
+    last_error: str = ""
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """A message in a target's queue or history."""
+
+    seq: int
+    target_id: str
+    status: Any
+    attempts: int
+    error: str
+    created_at: int
+    sent_at: int | None
+    message: dict[str, Any]
+
+
+def add(tx: Tx, target: Target) -> None:
+    """Write a new target."""
+    tx.connection.execute(insert(targets), vars(target))
+
+
+def get(tx: Tx, target_id: str) -> Target | None:
+    """Find a target, and lock it in a write."""
+    row = tx.connection.execute(tx.held(select(targets).filter_by(id=target_id))).first()
+    return None if row is None else Target(*row)
+
+
+def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
+    """Return the targets of these teams by name."""
+    query = select(targets).where(targets.c.team_id.in_(teams)).order_by(targets.c.name, targets.c.id)
+    return [Target(*row) for row in tx.connection.execute(query)]
+
+
+def change(tx: Tx, target: Target, **values: Any) -> Target:
+    """Change fields of a target and return it."""
+    tx.connection.execute(update(targets).filter_by(id=target.id).values(values))
+    return replace(target, **values)
+
+
+def remove(tx: Tx, target_id: str) -> None:
+    """Delete a target with its queue."""
+    tx.connection.execute(delete(targets).filter_by(id=target_id))
+
+
+def with_work(tx: Tx) -> list[tuple[str, int, bool]]:
+    """Return targets with unread events or a queue: id, earliest time to send, and whether events are unread."""
+    return [(key, not_before, unread) for key, not_before, unread in tx.connection.execute(_WORK)]
+
+
+def enqueue(tx: Tx, target_id: str, messages: Sequence[dict[str, Any]], now: int) -> None:
+    """Append messages to a target's queue."""
+    row = {"target_id": target_id, "status": "pending", "attempts": 0, "error": "", "created_at": now}
+    tx.execute(insert(deliveries), *({**row, "message": message} for message in messages))
+
+
+def pending(tx: Tx, target_id: str, limit: int) -> list[Delivery]:
+    """Return the head of a target's queue."""
+    query = select(deliveries).filter_by(target_id=target_id, status="pending").order_by(deliveries.c.seq)
+    return [Delivery(*row) for row in tx.connection.execute(query.limit(limit))]
+
+
+def record_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None:
+    """Count an attempt and store its outcome."""
+    chosen = deliveries.c.seq.in_([delivery.seq for delivery in attempted])
+    tx.connection.execute(update(deliveries).where(chosen).values(attempts=deliveries.c.attempts + 1, **values))
+
+
+def give_up(tx: Tx, target_id: str, before: int, error: str) -> None:
+    """Mark the messages as failed that were queued before an instant."""
+    old = update(deliveries).filter_by(target_id=target_id, status="pending").where(deliveries.c.created_at < before)
+    tx.connection.execute(old.values(status="failed", error=error))
+
+
+def requeue(tx: Tx, target_id: str, now: int) -> None:
+    """Queue the failed messages again."""
+    failed = update(deliveries).filter_by(target_id=target_id, status="failed")
+    tx.connection.execute(failed.values(status="pending", attempts=0, created_at=now))
+
+
+def page(tx: Tx, target_id: str, limit: int, offset: int, status: str | None = None) -> tuple[list[Delivery], int]:
+    """Return a page of deliveries, newest first, and the total number."""
+    chosen = deliveries.c.target_id == target_id
+    if status:
+        chosen &= deliveries.c.status == status
+    query = select(deliveries).where(chosen).order_by(deliveries.c.seq.desc()).limit(limit).offset(offset)
+    found = [Delivery(*row) for row in tx.connection.execute(query)]
+    return found, total_of(tx, deliveries, chosen, len(found), limit, offset)
+
+
+def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
+    """Store whether a subject is failing; return whether that is a change."""
+    row = {"target_id": target_id, "subject": subject}
+    was_failing = bool(tx.connection.execute(delete(failures).filter_by(**row)).rowcount)
+    if failing:
+        tx.connection.execute(insert(failures), row)
+    return failing != was_failing
+
+
+def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, until: int) -> list[dict[str, Any]]:
+    """Return the orders of these rollouts, maintenances or schedules that were open in a period, oldest first."""
+    children = union_all(
+        select(operations.c.id).where(operations.c.batch_id.in_(parents)),
+        select(offline_orders.c.id).where(offline_orders.c.schedule_id.in_(parents)),
+    )
+    columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]
+    query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname, _GUEST)
+    query = query.add_columns(unprotected.CAUSE.label("unprotected"))
+    query = query.join_from(operations, agents, agents.c.id == operations.c.agent_id).where(
+        operations.c.team_id == team_id,
+        operations.c.id.in_(children),
+        operations.c.created_at <= until,
+        func.coalesce(operations.c.finished_at, since) >= since,
+    )
+    return [row._asdict() for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))]
+
+
+def guest_of(tx: Tx, order_id: str) -> str:
+    """Return the name of the guest that an order is for, empty if there is none."""
+    query = select(_GUEST).join_from(operations, agents, agents.c.id == operations.c.agent_id)
+    return tx.connection.execute(query.where(operations.c.id == order_id)).scalar() or ""
+
+
+def delete_old(tx: Tx, before: int) -> int:
+    """Drop deliveries older than an instant, a bounded number at once; return how many."""
+    return tx.connection.execute(delete(deliveries).where(oldest(deliveries.c.created_at, before))).rowcount

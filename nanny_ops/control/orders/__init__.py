@@ -1,0 +1,1 @@
+"""What orders of every kind share: their life cycle, leases, delivery and output."""

@@ -1,0 +1,81 @@
+"""Routes for agents: list open operations, claim them, renew their leases, and give back those that were lost."""
+
+from typing import Annotated, Any, Literal
+
+from fastapi import Query
+
+from nanny_ops.control.http.problem import FLAT
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsAgent, Control, State
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as service
+from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.patching import recovery
+from nanny_ops.errors import Forbidden, TargetBusy
+from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, Renew
+from nanny_ops.protocol.recovery import KnownOrders, LostOrders, RecoveredOrder
+
+router = Router(tags=["operations"], responses=FLAT)
+ANSWERS: dict[int | str, dict[str, Any]] = {
+    403: {"description": "Another agent's operation"},
+    404: {"description": "No such operation"},
+}
+WAITS = {
+    **ANSWERS,
+    423: {
+        "description": "The target is busy, too many operations run, or another claim holds the lease; see Retry-After"
+    },
+}
+FENCED = {**ANSWERS, 409: {"description": "Another claim holds the lease"}}
+
+
+@router.get("/api/agent/{agent_id}/operations", responses=ANSWERS)
+async def list_open_operations(
+    agent_id: str, agent: AsAgent, control: Control, _state: Annotated[Literal["open"], Query(alias="state")] = "open"
+) -> OpenOperations:
+    """List the agent's open operations, oldest first; each item is a channel and a record."""
+    if agent_id != agent.id:
+        raise Forbidden("An agent may only ask for its own operations.")
+    return OpenOperations(items=await control.database.read(lambda tx: service.open_for(tx, agent)))
+
+
+@router.post("/api/operations/{operation_id}/ack", responses=WAITS)
+async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, control: Control) -> AckAnswer:
+    """Record that the agent has received the order, or start it; ``proceed`` says whether the agent should continue."""
+    bounds = bounds_of(control.settings)
+    reply = await control.database.write(
+        lambda tx: lease.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
+    )
+    return to_answer(control, reply)
+
+
+@router.post("/api/operations/{operation_id}/renew", responses=FENCED)
+async def renew_operation_lease(
+    operation_id: str, agent: AsAgent, control: Control, body: Renew | None = None
+) -> AckAnswer:
+    """Renew the lease of a running operation; ``proceed`` says whether the agent should continue."""
+    renewal, now = body or Renew(), control.clock()
+    return await control.database.write(lambda tx: lease.renew(tx, agent, operation_id, renewal, now))
+
+
+@router.post("/api/operations/lost")
+async def find_lost_operations(body: KnownOrders, agent: AsAgent, control: Control) -> LostOrders:
+    """List those of the agent's orders that have no result here, as after a restore from a backup."""
+    days, now = control.settings.operation_retention_days, control.clock()
+    return LostOrders(ids=await control.database.read(lambda tx: recovery.find_lost(tx, agent, body, days, now)))
+
+
+@router.post("/api/operations/{operation_id}/recover", responses=ANSWERS)
+async def recover_operation(operation_id: str, body: RecoveredOrder, agent: AsAgent, control: Control) -> AckAnswer:
+    """Record a lost order that the agent has begun, so that its result is accepted. Idempotent."""
+    return await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
+
+
+def to_answer(control: State, reply: lease.Reply) -> AckAnswer:
+    """Return the response for a reply, and count an ended order. Raises the reply's error if the agent must wait."""
+    if reply.ended is not None:
+        service.count_end(control.counts, reply.ended)
+    if reply.answer is None:
+        control.counts.deferrals.labels(reply.bound).inc()
+        raise reply.wait or TargetBusy
+    return reply.answer

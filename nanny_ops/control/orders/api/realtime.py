@@ -1,0 +1,140 @@
+"""The agents' stream: opened with GET, given its channels with POST."""
+
+import re
+from typing import Annotated, Any
+
+from fastapi import Header, Request, Response
+from pydantic import TypeAdapter
+from starlette.types import Receive, Scope, Send
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import duplicate
+from nanny_ops.control.http.body_limit import REPORT
+from nanny_ops.control.http.limit import add_quota_headers
+from nanny_ops.control.http.problem import FLAT
+from nanny_ops.control.http.request_body import read_of, validated
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsAgent, Control, Peer, State, host_agent, peer_of, session
+from nanny_ops.control.http.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
+from nanny_ops.control.orders import replay as service
+from nanny_ops.control.support.limit import Quota
+from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
+from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
+
+router = Router(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
+#: The format of the event ids that the server sends.
+SEQUENCE = re.compile(r"[0-9]{1,18}")
+#: Maximum open streams without a subscription per address.
+UNBOUND_PER_PEER = 100
+SUBSCRIBE = TypeAdapter(Subscribe)
+STREAM: dict[int | str, dict[str, Any]] = {
+    200: {
+        "content": {"text/event-stream": {"schema": {"type": "string"}}},
+        "description": "Events until either side closes",
+    }
+}
+
+
+@router.get("", status_code=200, response_class=StreamResponse, responses=STREAM)
+async def open_realtime_stream(
+    request: Request,
+    control: Control,
+    peer: Peer,
+    last_event_id: Annotated[str | None, Header(max_length=32)] = None,
+) -> StreamResponse:
+    """Open a stream; its first event ``connect`` carries the clientId to subscribe with.
+
+    A token may be sent, and then binds the stream to its holder.
+    """
+    return await _open(request, control, peer, last_event_id)
+
+
+async def open_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+    """Do the same as :func:`open_realtime_stream` without the router's stack frames, which would stay in memory."""
+    request = Request(scope)
+    response = await _open(request, control, peer_of(request), request.headers.get("last-event-id"))
+    del request
+    await response(scope, receive, send)
+
+
+async def _open(request: Request, control: State, peer: str, last_event_id: str | None) -> StreamResponse:
+    caller = (await session(request))[0] if "authorization" in request.headers else None
+    owner = caller.id if caller is not None else None
+    if owner is None and control.streams.unbound(peer) >= UNBOUND_PER_PEER:
+        add_quota_headers(request.scope, Quota(UNBOUND_PER_PEER, 0, control.clock().timestamp() + UNBOUND_LIFETIME))
+        raise RateLimited(
+            "Too many streams are open from this address without a subscription.", retry_after=UNBOUND_LIFETIME
+        )
+    stream = control.streams.open(peer, owner, position_of(last_event_id))
+    if control.legacy.is_older_agent(caller):
+        stream.opening = control.legacy.greeting(stream.client_id)
+    return StreamResponse(control.streams, stream)
+
+
+def position_of(last_event_id: str | None) -> int | None:
+    """Return the position that a Last-Event-ID names; None for an invalid id."""
+    known = SEQUENCE.fullmatch(last_event_id or "")
+    return int(known.group()) if known else None
+
+
+@router.post(
+    "",
+    status_code=204,
+    response_class=Response,
+    responses={
+        400: {"description": "Unknown channel"},
+        403: {"description": "The stream belongs to somebody else"},
+        404: {"description": "No stream is open under this clientId"},
+    },
+)
+async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) -> Response:
+    """Bind a stream to the agent and to channels; missed events are sent first."""
+    await _subscribe(body, agent, control)
+    return Response(status_code=204)
+
+
+async def subscribe_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+    """Do the same as :func:`subscribe_realtime` without FastAPI, for a fleet that connects at once."""
+    request = Request(scope, receive)
+    agent = await host_agent(request)
+    await _subscribe(validated(SUBSCRIBE, await read_of(request, REPORT)), agent, control)
+    await send({"type": "http.response.start", "status": 204, "headers": []})
+    await send({"type": "http.response.body", "body": b""})
+
+
+async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
+    unknown = [channel for channel in body.subscriptions if channel not in CHANNELS]
+    if unknown:
+        raise UnknownChannel(f"There is no channel '{unknown[0]}'; channels are {', '.join(CHANNELS)}.")
+    stream = control.streams.get(body.clientId)
+    if stream is None:
+        raise NotFound("No stream is open under this clientId; open one with GET /api/realtime.")
+    if stream.owner not in {None, agent.id}:
+        raise Forbidden("This stream was opened by somebody else.")
+    is_older = control.legacy.is_older_agent(agent)
+    stream.translate = control.legacy.to_event if is_older else None
+    stream.process = body.process
+    replaced = control.streams.bind(stream, agent.id, agent.id, frozenset(body.subscriptions))
+    missed = await control.streams.replays.get(service.Subscription(agent.id, stream.topics, stream.last_seen))
+    items = [item for item in missed.items if not is_older or control.legacy.may_repeat(item.payload)]
+    frames = [(item.seq, data) for item in items if (data := stream.encode(item.seq, item.payload)) is not None]
+    if missed.gap is not None and stream.translate is None:
+        frames = _after(missed.gap, frames)
+    control.streams.go_live(stream, frames, missed.upto)
+    if replaced:
+        await _record_replacement(control, agent, replaced[0].process, stream.process)
+
+
+def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
+    """Prepend the notice. The last frame carries the id, so that the notice is sent once and no open order is lost."""
+    *rest, last = notice(gap), *(data for _, data in frames)
+    return [(0, data) for data in (*rest, with_id(last, gap.resumes_after))]
+
+
+async def _record_replacement(control: State, agent: HostAgent, old: str, new: str) -> None:
+    now = control.clock()
+    if reason := control.replacements.note(agent.id, now, old, new):
+        await control.database.write(lambda tx: duplicate.flag(tx, agent.id, reason, now))
+
+
+DIRECT = {("GET", "/api/realtime"): open_directly, ("POST", "/api/realtime"): subscribe_directly}

@@ -1,0 +1,165 @@
+"""Limits on concurrent patches: per node, per storage of protected guests, per cluster. The oldest goes first.
+
+An order that may not start has to retry. Older waiting orders that could start count as running, so that none starves;
+those whose own target is busy, or whose node is paused, do not.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.orders import breaker
+from nanny_ops.control.orders.breaker import Pause
+from nanny_ops.control.orders.store import capacity_store as store
+from nanny_ops.control.orders.store import lease_store as targets
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.clock import micros
+
+DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
+VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
+#: Seconds until a waiting order retries: for the first in the queue, for each further position, and at most. The
+#: maximum must be shorter than the time for which an order keeps its position.
+BASE_DELAY, DELAY_PER_ORDER, MAX_DELAY = 15, 3, 120
+#: Waiting orders that are notified at once of free capacity.
+NEXT = 4
+
+
+@dataclass(frozen=True)
+class Bounds:
+    """Limits on concurrent patches, and when a node is paused."""
+
+    node: int = 4
+    storage: int = 4
+    cluster: int = 16
+    rest: Pause = field(default_factory=Pause)
+
+
+def bounds_of(settings: Settings) -> Bounds:
+    """Return the configured limits."""
+    rest = Pause(settings.patch_rest_failures, timedelta(seconds=settings.patch_rest_seconds))
+    return Bounds(settings.patch_node_limit, settings.patch_storage_limit, settings.patch_cluster_limit, rest)
+
+
+@dataclass(frozen=True)
+class Wait:
+    """Why an order may not start now, the seconds until it may retry, and which limit applies."""
+
+    reason: str
+    retry_after: int
+    bound: str
+
+
+def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
+    """Return why a patch must wait although its target is free; None if it may begin.
+
+    On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
+    """
+    if operation.kind != "patch":
+        return None
+    at, scope = micros(now), store.scope_of(tx, operation.agent_id)
+    targets.lock_target(tx, scope, "capacity")
+    running = [order for order in store.running(tx, scope, at) if order.id != operation.id]
+    on_node = [order for order in running if order.agent_id == operation.agent_id]
+    if reason := breaker.wait_reason(tx, operation, bounds.rest, bool(on_node), now):
+        return Wait(reason, MAX_DELAY, "rest")
+    older = _older(tx, operation, running, store.list_queued(tx, scope, at, queued_since), bounds, now)
+    return (
+        _full(
+            "node",
+            "on this node",
+            bounds.node,
+            on_node,
+            [order for order in older if order.agent_id == operation.agent_id],
+        )
+        or _full("cluster", "in this cluster", bounds.cluster, running, older)
+        or _storages(tx, operation, scope, bounds.storage, running, older)
+    )
+
+
+def next_waiting(tx: Tx, ended: Operation, now: datetime, queued_since: int) -> list[Operation]:
+    """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
+    if ended.kind != "patch":
+        return []
+    scope, at = store.scope_of(tx, ended.agent_id), micros(now)
+    taken = {_place(order) for order in store.running(tx, scope, at)}
+    return [order for order in store.list_queued(tx, scope, at, queued_since) if _place(order) not in taken][:NEXT]
+
+
+def _older(
+    tx: Tx,
+    operation: Operation,
+    running: Sequence[Operation],
+    queued: Sequence[Operation],
+    bounds: Bounds,
+    now: datetime,
+) -> list[Operation]:
+    """Return the older waiting orders that could start."""
+    taken = {_place(order) for order in running}
+    found, resting = [], {}
+    for order in queued:
+        if _age(order) >= _age(operation) or order.id == operation.id or _place(order) in taken:
+            continue
+        if order.batch_id and order.agent_id not in resting:
+            resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
+        if not (order.batch_id and resting[order.agent_id]):
+            found.append(order)
+            taken.add(_place(order))
+    return found
+
+
+def _full(name: str, where: str, bound: int, running: Sequence[Operation], older: Sequence[Operation]) -> Wait | None:
+    ahead = len(running) + len(older) - bound
+    if ahead < 0:
+        return None
+    behind = f", and {len(older)} that wait came earlier" if older else ""
+    reason = f"{len(running)} patches run {where}{behind}; {bound} may run at once."
+    return Wait(reason, min(MAX_DELAY, BASE_DELAY + DELAY_PER_ORDER * ahead), name)
+
+
+def _storages(
+    tx: Tx, operation: Operation, scope: str, bound: int, running: Sequence[Operation], older: Sequence[Operation]
+) -> Wait | None:
+    """Do the same for each storage on which snapshots or backups of the guest are made."""
+    if not _is_protected(operation):
+        return None
+    others = [order for order in (*running, *older) if _is_protected(order)]
+    vmids = {order.vmid for order in (operation, *others) if order.vmid is not None}
+    bodies = inventory.bodies_of(tx, scope, vmids)
+    shared = {(item.node, item.name): item.shared for item in storage.of_scope(tx, scope).values()}
+    used = {order.id: _used(order, bodies, shared) for order in (operation, *others)}
+    for place in sorted(used[operation.id]):
+        in_group = [order for order in running if place in used.get(order.id, ())]
+        first = [order for order in older if place in used.get(order.id, ())]
+        if found := _full("storage", f"on guests of the storage {place[1]}", bound, in_group, first):
+            return found
+    return None
+
+
+def _used(
+    operation: Operation, bodies: Mapping[int, Mapping[str, Any]], shared: Mapping[tuple[str, str], bool]
+) -> set[tuple[str, str]]:
+    """Return the storages of a guest's disks and of its backup: a shared one once, others for each node."""
+    body = bodies.get(operation.vmid or 0, {})
+    node = str(body.get("node", ""))
+    names = {found[1] for key, value in body.items() if DISK.fullmatch(key) and (found := VOLUME.match(str(value)))}
+    if operation.request.get("backup_storage"):
+        names.add(operation.request["backup_storage"])
+    return {("" if shared.get((node, name), True) else node, name) for name in names}
+
+
+def _is_protected(operation: Operation) -> bool:
+    return operation.request.get("protect", "none") != "none" and operation.vmid is not None
+
+
+def _place(operation: Operation) -> tuple[str, str]:
+    return ("" if operation.vmid is not None else operation.agent_id, operation.target)
+
+
+def _age(operation: Operation) -> tuple[int, str]:
+    return operation.created_at, operation.id

@@ -1,0 +1,84 @@
+"""Advances parent orders, such as rollouts, when a child has ended or their wakeup is due."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+import structlog
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.orders import lifecycle as operation
+from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.support.process_metrics import ProcessMetrics
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol.clock import micros
+
+log = structlog.get_logger()
+#: Minimum and maximum seconds between two rounds: a burst of events costs one round, and the clock may jump.
+MIN_SLEEP, MAX_SLEEP = 0.1, 30.0
+#: Delay before a failed step is retried.
+RETRY = timedelta(seconds=10)
+
+
+class Driver:
+    """The loop of one control plane; any number of them may share a database."""
+
+    def __init__(self, database: Database, bus: Bus, counts: ProcessMetrics, clock: Callable[[], datetime]) -> None:
+        """Start nothing yet."""
+        self._database, self._bus, self._counts, self._clock = database, bus, counts, clock
+        self._task: asyncio.Task[None] | None = None
+        self._last_round: int | None = None
+
+    def start(self) -> None:
+        """Start the loop; the database must be open."""
+        self._task = asyncio.create_task(self._run())
+
+    async def stop(self) -> None:
+        """Stop the loop."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def advance_due(self) -> float:
+        """Advance each due order by one step; return the seconds until the next round. Raises Unavailable."""
+        first, now = await self._database.read(wakeup.first), micros(self._clock())
+        # Times that were computed while the clock was ahead may be far away; it may have jumped back before the start.
+        if first is not None and (self._last_round is None or now < self._last_round):
+            await self._database.write(lambda tx: wakeup.make_due(tx, now))
+            first = now
+        self._last_round = now
+        if first is None or first > now:
+            return MAX_SLEEP if first is None else min(MAX_SLEEP, (first - now) / 1_000_000)
+        for order_id, team_id in (await self._database.read(lambda tx: wakeup.due(tx, now))).items():
+            await self._advance(order_id, team_id)
+        return 0
+
+    async def _run(self) -> None:
+        woken = asyncio.Event()
+        stop_listening = self._bus.listen(woken.set)
+        try:
+            while True:
+                woken.clear()
+                try:
+                    seconds = await self.advance_due()
+                except NannyError as error:
+                    log.warning("parent orders not advanced", reason=error.message)
+                    seconds = RETRY.total_seconds()
+                await asyncio.sleep(MIN_SLEEP)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(seconds):
+                        await woken.wait()
+        finally:
+            stop_listening()
+
+    async def _advance(self, order_id: str, team_id: str) -> None:
+        step = self._database.write(lambda tx: parent_order.advance(tx, order_id, team_id, self._clock()))
+        (result,) = await asyncio.gather(step, return_exceptions=True)
+        if isinstance(result, BaseException):  # one broken order must not stop the others
+            log.error("step failed", id=order_id, exc_info=result)
+            await self._database.write(lambda tx: parent_order.postpone(tx, order_id, team_id, self._clock() + RETRY))
+        elif result is not None:
+            operation.count_end(self._counts, result)

@@ -1,0 +1,247 @@
+"""What differs between kinds of orders: one subclass of :class:`OrderKind` for each, named ``KIND`` in its module.
+
+Placing, listing, cancelling, results, retention, audit and metrics are the same for all; see
+:mod:`nanny_ops.control.orders.order_service`.
+"""
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from datetime import datetime, timedelta
+from functools import cache
+from importlib import import_module
+from typing import Any, Generic, Literal, TypeVar, cast, get_args
+
+from msgspec import convert, to_builtins
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.operation import AnyKind, Status
+from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
+from nanny_ops.protocol.realtime import ORDERS
+
+Request = TypeVar("Request")
+Result = TypeVar("Result")
+Response = TypeVar("Response")
+Verb = Literal["create", "cancel", "end"]
+#: Types that JSON also has.
+PLAIN = frozenset({str, int, float, bool, type(None)})
+
+
+@dataclass(frozen=True, kw_only=True)
+class Draft:
+    """A validated request: the target, the spec for the agent's handler, and the script, if any."""
+
+    target: str
+    spec: dict[str, Any]
+    vmid: int | None = None
+    script_id: str | None = None
+
+
+class OrderKind(Generic[Request, Result, Response]):
+    """One kind of order. By the defaults its agent runs a script on a host or in a guest."""
+
+    name: AnyKind
+    #: The name of such an order in messages, as in "There is no reboot 'x'."
+    noun: str
+    #: The record types of requests, results and responses.
+    request: type[Request] = cast("type[Request]", OrderRequest)
+    result: type[Result] = cast("type[Result]", OrderResult)
+    response: type[Response] = cast("type[Response]", Order)
+    #: The prefix of ids, if it is not the name.
+    id_prefix = ""
+    #: The channel on which agents are sent such orders.
+    channel: str = ORDERS
+    #: How long an order waits for its agent, unless the request says otherwise.
+    lifetime = timedelta(days=1)
+    #: Why a running order cannot be cancelled; empty if it can.
+    uncancellable = ""
+    #: The route and the command that place such orders, if ``POST /api/orders`` does not.
+    placed_by = ""
+    #: Fields of the spec that ``/api/orders`` does not show.
+    hidden: frozenset[str] = frozenset()
+
+    def authorize(self, person: Person, team_id: str) -> None:
+        """Check that a person may cancel such orders of a team. Raises Forbidden."""
+        person.require(team_id, "operator", "patch")
+
+    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation | None:
+        """Return the order if this kind handles its cancellation, None to have it ended at once. Raises Conflict."""
+        del tx, now
+        if self.uncancellable and operation.status == Status.RUNNING:
+            raise Conflict(self.uncancellable, status=operation.status)
+        return None
+
+    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+        """Return the action and the details of an entry in the audit log."""
+        detail: dict[str, Any] = {"agent": operation.agent_id}
+        if verb == "create":
+            detail |= {"target": operation.target, "mode": operation.request.get("mode", "")}
+        elif verb == "end":
+            detail |= {"status": operation.status, "outcome": operation.outcome}
+        return f"{self.name}.{verb}", detail
+
+    def apply_settings(self, request: Request, settings: Settings) -> Request:
+        """Return a request with unset fields filled in from the control plane's settings."""
+        del settings
+        return request
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: Request, now: datetime) -> Draft:
+        """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed.
+
+        By default the request is an OrderRequest, whose script runs on the target.
+        """
+        del person
+        generic = cast("OrderRequest", request)
+        if self.name not in agent.features:
+            raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
+        target = order_target.find(tx, agent, generic.vmid)
+        script = scripts.named(tx, generic.script_id, [agent.team_id])
+        policy.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
+        spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESS_FIELDS}
+        return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
+
+    def to_record(self, operation: Operation) -> object:
+        """Return an order as its agent gets it."""
+        return OrderRecord(
+            id=operation.id,
+            kind=operation.kind,
+            agent_id=operation.agent_id,
+            target=operation.target,
+            vmid=str(operation.vmid or ""),
+            script_id=operation.script_id or "",
+            script_url=f"/api/patches/{operation.script_id}/script" if operation.script_id else "",
+            args=operation.request.get("args", []),
+            timeout_seconds=operation.request["timeout_seconds"],
+            spec=operation.request,
+            status=operation.status,
+            created_at=stamp(from_micros(operation.created_at)),
+            expires_at=stamp(from_micros(operation.expires_at)),
+        )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        return convert(record, OrderRecord).spec
+
+    def to_response(self, operation: Operation) -> Response:
+        """Return an order as the API shows it."""
+        return cast("Response", to_order(operation))
+
+    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[Response]:
+        """Return orders as lists show them."""
+        del tx, now
+        return [self.to_response(operation) for operation in found]
+
+    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> Response:
+        """Return an order with all its details."""
+        del tx, now
+        return self.to_response(operation)
+
+    def read_result(self, result: Result, *, succeeded: bool) -> dict[str, Any]:
+        """Return the fields of a result to store; ``succeeded`` is true for a good outcome. Raises ValidationFailed."""
+        del succeeded
+        return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
+
+    def on_end(self, tx: Tx, operation: Operation, result: Result, now: datetime) -> None:
+        """Apply the side effects of an order's first result."""
+
+    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+        """Advance a parent order by one step; return when the next one is due, unless a child ends before."""
+        del tx, operation, now
+        return None
+
+    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+        """Return why a child of such an order must wait when its agent asks to begin; empty if it need not."""
+        del tx, parent, child, now
+        return ""
+
+
+#: Prefix of the reason of an order that is ready to start but must wait.
+WAITS = "It waits: "
+#: Fields of every result, kept in columns of their own.
+COMMON = frozenset({"outcome", "reason", "lease", "claim"})
+#: Fields of a request that give the order's agent and expiry.
+ADDRESS_FIELDS = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
+NAMES: tuple[AnyKind, ...] = get_args(AnyKind)
+#: The module below ``nanny_ops.control`` that has the ``KIND`` of each name.
+MODULES = {
+    "drain": "maintenance.drain",
+    "generation": "documents.generation",
+    "investigation": "investigations.kind",
+    "maintenance": "maintenance.kind",
+    "patch": "patching.kind",
+    "playbook": "playbooks.kind",
+    "prune": "patching.prune",
+    "reboot": "patching.reboot",
+    "restart": "patching.restart",
+    "rollout": "rollouts.kind",
+    "run": "chat.chat_run",
+    "synthetic": "documents.synthetic",
+    "update": "patching.agent_update",
+}
+
+
+@cache
+def find(name: str) -> OrderKind[Any, Any, Any]:
+    """Return a kind by its name; imported lazily to avoid an import cycle."""
+    if name not in NAMES:
+        raise KeyError(name)
+    kind: OrderKind[Any, Any, Any] = import_module(f"nanny_ops.control.{MODULES[name]}").KIND
+    return kind
+
+
+def channel_of(operation: Operation) -> str:
+    """Return the channel on which an order is sent to its agent."""
+    return find(operation.kind).channel
+
+
+def record_of(operation: Operation) -> dict[str, Any]:
+    """Return an order as it is sent to its agent."""
+    record: dict[str, Any] = to_builtins(find(operation.kind).to_record(operation))
+    return record
+
+
+def to_order(operation: Operation) -> Order:
+    """Return an order of any kind as the API shows it."""
+    return Order(
+        id=operation.id,
+        kind=operation.kind,
+        agent_id=operation.agent_id,
+        target=operation.target,
+        status=operation.status,
+        outcome=operation.outcome,
+        reason=operation.reason,
+        spec={name: value for name, value in operation.request.items() if name not in find(operation.kind).hidden},
+        created_by=operation.created_by,
+        created_at=stamp(from_micros(operation.created_at)),
+        updated_at=stamp(from_micros(operation.updated_at)),
+        expires_at=None if operation.expires_at == NEVER else stamp_micros(operation.expires_at),
+        parent_id=operation.batch_id or "",
+        result=operation.result,
+        delivered_at=stamp_micros(operation.delivered_at),
+        started_at=stamp_micros(operation.started_at),
+        finished_at=stamp_micros(operation.finished_at),
+        waiting_for=waiting_for(operation),
+        silent_since=stamp_micros(operation.silent_at) if operation.status == Status.RUNNING else None,
+        holds_until=stamp_micros(operation.held_until),
+    )
+
+
+def waiting_for(operation: Operation) -> str:
+    """Return what an order that has not started is waiting for; empty for other orders."""
+    if operation.status not in {Status.PENDING, Status.DELIVERED}:
+        return ""
+    if not operation.agent_id:
+        return operation.reason or "The control plane has not started it yet."
+    if operation.asked_at is not None and operation.reason:
+        return operation.reason.removeprefix(WAITS)
+    if operation.status == Status.DELIVERED:
+        return "Its agent has it and has not asked to begin yet."
+    return "Its agent has not fetched it yet."

@@ -1,0 +1,33 @@
+"""Running and waiting patches of one cluster, or of one standalone host."""
+
+from sqlalchemy import bindparam, func
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.orders.store.lease_store import CLUSTER_OF, HOLDS, WAITS, WITH_AGENT
+from nanny_ops.control.orders.store.order_store import Operation
+
+#: Maximum waiting orders that are considered; later ones wait for these in any case.
+MAX_QUEUED = 500
+#: Built once, since each claim uses them.
+_PATCHES = WITH_AGENT.where(
+    func.coalesce(agents.c.cluster_pk, agents.c.id) == bindparam("scope"), operations.c.kind == "patch"
+)
+_RUNNING = _PATCHES.where(HOLDS)
+_QUEUED = _PATCHES.where(WAITS).order_by(operations.c.created_at, operations.c.id).limit(MAX_QUEUED)
+
+
+def scope_of(tx: Tx, agent_id: str) -> str:
+    """Return the cluster that an agent belongs to, else the agent itself."""
+    return tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() or agent_id
+
+
+def running(tx: Tx, scope: str, now: int) -> list[Operation]:
+    """Return the patches for which a target is held."""
+    return [Operation(**row._mapping) for row in tx.connection.execute(_RUNNING, {"scope": scope, "now": now})]
+
+
+def list_queued(tx: Tx, scope: str, now: int, queued_since: int) -> list[Operation]:
+    """Return the patches that have asked to start since an instant and must wait, the oldest first."""
+    rows = tx.connection.execute(_QUEUED, {"scope": scope, "now": now, "since": queued_since})
+    return [Operation(**row._mapping) for row in rows]

@@ -1,0 +1,176 @@
+"""Operations of every kind."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any, get_args
+
+from sqlalchemy import ColumnElement, Executable, Row, bindparam, func, insert, or_, select, text, update
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.protocol.operation import OPEN, AnyKind
+
+#: The expiry of orders that do not expire: the year 9999.
+NEVER = 253_370_764_800_000_000
+#: Prefixes of ids, for kinds where that is not their name.
+ID_PREFIXES = {"generation": "gen", "synthetic": "synth", "investigation": "inv", "playbook": "run"}
+#: Built once: on the path of every order the building of a statement costs more than its execution.
+ADD = insert(operations)
+OPEN_OF = (
+    select(operations)
+    .where(operations.c.agent_id.in_(bindparam("agents", expanding=True)) & operations.c.status.in_(OPEN))
+    .order_by(operations.c.created_at, operations.c.id)
+)
+
+BY_ID = select(operations).where(operations.c.id == bindparam("id"))
+OF_AGENT = BY_ID.where(operations.c.agent_id == bindparam("agent"))
+OF_TEAMS = BY_ID.where(operations.c.team_id.in_(bindparam("teams", expanding=True)))
+OF_KIND = OF_TEAMS.where(operations.c.kind == bindparam("kind"))
+BY_REQUEST_KEY = (
+    select(operations)
+    .where((operations.c.request_key == bindparam("key")) & (operations.c.created_at >= bindparam("since")))
+    .order_by(operations.c.created_at.desc())
+    .limit(1)
+)
+OVERDUE = (
+    select(operations)
+    .where(operations.c.status.in_(OPEN) & (operations.c.expires_at <= bindparam("now")))
+    .order_by(operations.c.expires_at)
+    .limit(bindparam("most"))
+)
+
+
+@dataclass(frozen=True)
+class Operation:
+    """An order. ``target`` is ``host``, a guest such as ``lxc:101``, or ``fleet``, for which ``agent_id`` is empty."""
+
+    id: str
+    team_id: str
+    agent_id: str
+    kind: str
+    status: str
+    target: str
+    request: dict[str, Any]
+    created_by: str
+    created_at: int
+    updated_at: int
+    expires_at: int
+    outcome: str | None = None
+    reason: str = ""
+    vmid: int | None = None
+    script_id: str | None = None
+    result: dict[str, Any] | None = field(default=None)
+    delivered_at: int | None = None
+    started_at: int | None = None
+    finished_at: int | None = None
+    lease_token: int = 0
+    lease_until: int | None = None
+    claim: str | None = None
+    silent_at: int | None = None
+    held_until: int | None = None
+    asked_at: int | None = None
+    request_key: str | None = None
+    request_digest: str | None = None
+    batch_id: str | None = None
+    outputs_dropped_at: int | None = None
+
+
+def add(tx: Tx, operation: Operation) -> None:
+    """Write a new operation."""
+    tx.execute(ADD, vars(operation))
+
+
+def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> Operation | None:
+    """Find an operation of these teams, of one kind or of any."""
+    query = tx.held(OF_TEAMS if kind is None else OF_KIND)
+    return _operation(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
+
+
+def of_agent(tx: Tx, operation_id: str, agent_id: str) -> Operation | None:
+    """Find an operation of an agent."""
+    return _operation(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
+
+
+def find(tx: Tx, operation_id: str) -> Operation | None:
+    """Find an operation of anybody: only to distinguish a foreign order from an unknown id."""
+    return _operation(tx.connection.execute(BY_ID, {"id": operation_id}).first())
+
+
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Operation]:
+    """Return these operations, of anybody, by id."""
+    rows = tx.connection.execute(select(operations).where(operations.c.id.in_(ids))) if ids else ()
+    return {row.id: Operation(**row._mapping) for row in rows}
+
+
+def open_of(tx: Tx, agent_id: str) -> list[Operation]:
+    """Return an agent's open operations, oldest first."""
+    return open_by_agent(tx, [agent_id])[agent_id]
+
+
+def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[Operation]]:
+    """Return the open operations of each of these agents, oldest first."""
+    found: dict[str, list[Operation]] = {agent_id: [] for agent_id in agent_ids}
+    for row in tx.connection.execute(OPEN_OF, {"agents": list(found)}) if found else ():
+        found[row.agent_id].append(Operation(**row._mapping))
+    return found
+
+
+def open_patches(tx: Tx, team_id: str) -> list[Operation]:
+    """Return a team's patches that have not ended, oldest first."""
+    chosen = (operations.c.team_id == team_id) & (operations.c.kind == "patch") & operations.c.status.in_(OPEN)
+    rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
+    return [Operation(**row._mapping) for row in rows]
+
+
+def by_request_key(tx: Tx, key: str, since: int) -> Operation | None:
+    """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
+    if tx.connection.dialect.name == "postgresql":
+        tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
+    return _operation(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
+
+
+def page(
+    tx: Tx, kind: str | None, teams: Collection[str], limit: int, offset: int, **filters: Any
+) -> tuple[list[Operation], int]:
+    """Return a page of one kind or of all, newest first, and how many there are.
+
+    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
+    """
+    chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
+    if kind is not None:
+        chosen &= operations.c.kind == kind
+    if typed := filters.pop("id", "").lower():
+        prefixes = ["", *(f"{ID_PREFIXES.get(name, name)}-" for name in ([kind] if kind else get_args(AnyKind)))]
+        chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
+    for name, value in filters.items():
+        column = operations.c.request["mode"].as_string() if name == "mode" else operations.c[name]
+        chosen &= column == value
+    newest = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
+    rows = tx.connection.execute(newest.limit(limit).offset(offset))
+    total = tx.connection.execute(select(func.count()).select_from(operations).where(chosen)).scalar_one()
+    return [Operation(**row._mapping) for row in rows], total
+
+
+def overdue(tx: Tx, now: int, limit: int) -> list[Operation]:
+    """Return open operations whose expiry has passed, oldest first."""
+    rows = tx.connection.execute(tx.held(OVERDUE, pass_over=True), {"now": now, "most": limit})
+    return [Operation(**row._mapping) for row in rows]
+
+
+def change(tx: Tx, operation_id: str, **values: Any) -> None:
+    """Change fields of an operation."""
+    tx.execute(
+        _update_statement(tuple(values)), {"the_id": operation_id, **{f"new_{key}": values[key] for key in values}}
+    )
+
+
+@cache
+def _update_statement(names: tuple[str, ...]) -> Executable:
+    """Return the statement that changes these fields, built once for all orders."""
+    statement = update(operations).where(operations.c.id == bindparam("the_id"))
+    return statement.values({name: bindparam(f"new_{name}") for name in names})
+
+
+def _operation(row: Row[Any] | None) -> Operation | None:
+    return None if row is None else Operation(**row._mapping)

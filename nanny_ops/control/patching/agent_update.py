@@ -1,0 +1,112 @@
+"""Updates of agents: an order ends with the report of whichever version runs afterwards."""
+
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.capability import SELF_UPDATE, supports
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.scripts.release import named
+from nanny_ops.control.scripts.store import release_store as releases
+from nanny_ops.control.scripts.store.release_store import Release
+from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.realtime import UPDATE_OPERATIONS
+from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult
+
+#: The target of an update: the agent, so that it never waits for a patch, which runs outside the agent.
+TARGET = "agent"
+
+
+class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
+    """Updates of agents to a release."""
+
+    name = "update"
+    noun = "update"
+    request, result, response = UpdateRequest, UpdateResult, Update
+    channel = UPDATE_OPERATIONS
+    uncancellable = "The agent has started this update; it can no longer be cancelled."
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: UpdateRequest, now: datetime) -> Draft:
+        """Check a request and return its draft. Raises NotFound, Conflict."""
+        del person
+        if not supports(agent, SELF_UPDATE):
+            raise Conflict(f"The agent on {agent.hostname} cannot update itself; install nanny-agent in its place.")
+        policy.require_allowed(tx, agent, self.name, None, now)
+        release = _find_release(tx, agent, request.release_id)
+        for other in rows.open_of(tx, agent.id):
+            if other.kind == self.name:
+                raise Conflict(f"The update {other.id} is {other.status}.", id=other.id, status=other.status)
+        spec = {
+            "release_id": release.id,
+            "version": release.version,
+            "sha256": release.sha256,
+            "size": release.size,
+            "force": request.force,
+            "timeout_seconds": request.timeout_seconds,
+        }
+        return Draft(target=TARGET, spec=spec)
+
+    def read_result(self, result: UpdateResult, *, succeeded: bool) -> dict[str, Any]:
+        """Return the version that runs after the update."""
+        del succeeded
+        return {"version": plain(result.version)}
+
+    def to_record(self, operation: Operation) -> UpdateRecord:
+        """Return an update as its agent gets it."""
+        return UpdateRecord(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            url=f"/api/releases/{operation.request['release_id']}/archive",
+            status=operation.status,
+            expires_at=stamp(from_micros(operation.expires_at)),
+            created_at=stamp(from_micros(operation.created_at)),
+            **operation.request,
+        )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, UpdateRecord)
+        names = ("release_id", "version", "sha256", "size", "force", "timeout_seconds")
+        return {name: getattr(sent, name) for name in names}
+
+    def to_response(self, operation: Operation) -> Update:
+        """Return an update as the API shows it."""
+        spec = operation.request
+        return Update(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            release_id=spec["release_id"],
+            version=spec["version"],
+            status=operation.status,
+            outcome=operation.outcome,
+            reason=operation.reason,
+            running_version=(operation.result or {}).get("version", ""),
+            force=spec["force"],
+            created_by=operation.created_by,
+            created_at=stamp(from_micros(operation.created_at)),
+            updated_at=stamp(from_micros(operation.updated_at)),
+            expires_at=stamp(from_micros(operation.expires_at)),
+            started_at=stamp_micros(operation.started_at),
+            finished_at=stamp_micros(operation.finished_at),
+        )
+
+
+KIND = UpdateKind()
+
+
+def _find_release(tx: Tx, agent: Agent, release_id: str) -> Release:
+    if release_id:
+        return named(tx, release_id, [agent.team_id])
+    found = releases.newest(tx, agent.team_id)
+    if found is None:
+        raise NotFound("There is no release; add one with 'nanny-ops release add'.")
+    return found

@@ -1,0 +1,91 @@
+"""Package exceptions: hold a package back, list, show, remove."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Annotated, Any, ClassVar
+
+from fastapi import Body, Query, Response
+
+from nanny_ops.control.http.page import IdPrefix, Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.patching import hold_admin as service
+from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
+
+router = Router(prefix="/api/package-exceptions", tags=["patches"])
+EXAMPLES: dict[str, Any] = {
+    "the whole team": {"value": {"package": "containerd", "reason": "1.7.29 breaks Docker in containers"}},
+    "all guests with a tag": {
+        "value": {"package": "postgresql-16", "reason": "vendor", "scope": "group", "tag": "db"},
+    },
+}
+EXISTING = {
+    "description": "The exception that exists with the same package, scope, reason and end",
+    "model": PackageException,
+}
+MISSING: dict[int | str, dict[str, Any]] = {
+    403: {"description": "The role does not allow it"},
+    404: {"description": "No such exception, agent or guest"},
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class NewPackageException(ExceptionRequest):
+    """An exception to add; unknown fields are refused, since one without its guest would apply to the whole fleet."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+
+@router.post("", status_code=201, responses={**MISSING, 200: EXISTING})
+async def create_package_exception(
+    body: Annotated[NewPackageException, Body(openapi_examples=EXAMPLES)],
+    person: AsPerson,
+    control: Control,
+    response: Response,
+) -> PackageException:
+    """Hold a package back in all future orders and those that have not started. Needs the role operator."""
+    now = control.clock()
+    row, new = await control.database.write(lambda tx: service.add(tx, person, body, now))
+    response.status_code = 201 if new else 200
+    response.headers["Location"] = f"/api/package-exceptions/{row.id}"
+    hint = await control.database.read(lambda tx: service.hint(tx, row))
+    return replace(await _with_reach(control, row, now), hint=hint)
+
+
+@router.get("")
+async def list_package_exceptions(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    active: Annotated[bool | None, Query(description="true: only those that count now")] = None,
+    id_prefix: IdPrefix = "",
+) -> Listed[PackageException]:
+    """List exceptions, newest first, including ended ones."""
+    now = control.clock()
+    found, total = await control.database.read(
+        lambda tx: store.page(tx, person.teams, paging.limit, paging.offset, micros(now) if active else None, id_prefix)
+    )
+    return paging.of([service.to_response(row, now) for row in found], total)
+
+
+@router.get("/{exception_id}", responses=MISSING)
+async def get_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
+    """Show one exception."""
+    row = await control.database.read(lambda tx: service.visible(tx, person, exception_id))
+    return service.to_response(row, control.clock())
+
+
+@router.delete("/{exception_id}", responses=MISSING)
+async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
+    """End an exception, also for orders that have not started; running ones keep it. Needs the role operator."""
+    now = control.clock()
+    row = await control.database.write(lambda tx: service.remove(tx, person, exception_id, now))
+    return await _with_reach(control, row, now)
+
+
+async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
+    """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
+    return service.to_response(row, now, await control.database.read(lambda tx: service.reach(tx, row, now)))

@@ -1,0 +1,45 @@
+"""Find the hosts and guests that have a package, with its installed and available version."""
+
+from typing import Annotated, Any
+
+from fastapi import Query, Response
+
+from nanny_ops.control.http.page import Listed
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.patching import package as service
+from nanny_ops.control.patching.store.package_store import PackageFilter
+from nanny_ops.protocol.fleet import PackageRow
+
+router = Router(prefix="/api/packages", tags=["packages"])
+Word = Annotated[str | None, Query(min_length=1, max_length=255)]
+
+
+@router.get(
+    "",
+    response_model=Listed[PackageRow],
+    responses={422: {"description": "A parameter has an invalid value; details name it"}},
+)
+async def find_packages(
+    person: AsPerson,
+    control: Control,
+    response: Response,
+    name: Annotated[str, Query(min_length=1, max_length=255, examples=["openssl"])],
+    below: Annotated[str | None, Query(max_length=255, examples=["3.0.15-1"])] = None,
+    target: Word = None,
+    agent_id: Word = None,
+    security: bool | None = None,
+    pending: bool | None = None,
+    limit: Annotated[int, Query(ge=1, le=500)] = 50,
+    offset: Annotated[int, Query(ge=0, le=2**31)] = 0,
+) -> dict[str, Any]:
+    """Find a package on hosts and guests, by the last results of patch operations.
+
+    ``below`` selects installed versions that are older; ``target`` is ``host`` or ``lxc:<vmid>``.
+    """
+    wanted = PackageFilter(name=name, target=target, agent_id=agent_id, security=security, pending=pending)
+    found = await control.database.read(
+        lambda tx: service.find(tx, person, wanted, below, limit, offset, control.clock())
+    )
+    response.headers["X-Total-Count"] = str(found.total)
+    return {"items": found.items, "total": found.total, "limit": limit, "offset": offset}

@@ -1,0 +1,130 @@
+"""Patch orders: create, list, get, cancel, and release their targets."""
+
+from typing import TYPE_CHECKING, Annotated, Any, cast
+
+from fastapi import Body, Query, Response
+from fastapi import Request as HttpRequest
+from pydantic import TypeAdapter
+from starlette.types import Receive, Scope, Send
+
+from nanny_ops.control.http.admission import read_body
+from nanny_ops.control.http.body_limit import PATCH
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.request_body import validated
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.http.state import person as authenticate
+from nanny_ops.control.orders.api.order import (
+    KEY_LENGTH,
+    Filters,
+    Key,
+    Route,
+    add_routes,
+    list_orders,
+    place_order,
+    strict,
+)
+from nanny_ops.control.patching import kind as service
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.operation import parse_vmid
+from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
+
+router = Router(prefix="/api/patches", tags=["patches"])
+EXAMPLES: dict[str, Any] = {
+    "dry run in a container": {"value": {"agent_id": "agent-123", "mode": "dry-run", "lxc_id": "lxc-100"}},
+    "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
+}
+CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
+    200: {"description": "The operation that the same Idempotency-Key created before", "model": PatchOperation},
+    400: {"description": "No shipped script fits the target"},
+    403: {"description": "The role does not allow it"},
+    404: {"description": "No such agent or script"},
+    409: {
+        "description": "The agent is revoked or lacks a feature (details.features), the guest is gone or a "
+        "template, or the key was used for another request"
+    },
+}
+MISSING: dict[int | str, dict[str, Any]] = {
+    403: {"description": "The role does not allow it"},
+    404: {"description": "No such operation"},
+}
+
+
+if TYPE_CHECKING:
+    Request = PatchRequest
+else:
+    Request = strict(PatchRequest)
+REQUEST, PATCH_OPERATION = TypeAdapter(Request), TypeAdapter(PatchOperation)
+
+
+@router.post("", status_code=201, responses=CREATE_RESPONSES)
+async def create_patch(
+    body: Annotated[Request, Body(openapi_examples=EXAMPLES)],
+    person: AsPerson,
+    control: Control,
+    response: Response,
+    idempotency_key: Key = "",
+) -> PatchOperation:
+    """Order a dry run or an apply on a host or in a guest; needs the role operator."""
+    operation, new = await place_order(control, person, "patch", body, idempotency_key)
+    response.status_code = 201 if new else 200
+    response.headers["Location"] = f"/api/patches/{operation.id}"
+    return service.to_response(operation)
+
+
+async def place_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+    """Do the same as :func:`create_patch` without FastAPI: less CPU time, and it accepts JSON of any Content-Type."""
+    request = HttpRequest(scope, receive)
+    person = await authenticate(request)
+    key = request.headers.get("idempotency-key", "")
+    if len(key) > KEY_LENGTH:
+        raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
+    body = validated(REQUEST, await read_body(request, PATCH))
+    operation, new = await place_order(control, person, "patch", body, key)
+    response = PATCH_OPERATION.dump_json(service.to_response(operation))
+    headers = (
+        (b"content-type", b"application/json"),
+        (b"content-length", str(len(response)).encode()),
+        (b"location", f"/api/patches/{operation.id}".encode()),
+    )
+    await send({"type": "http.response.start", "status": 201 if new else 200, "headers": list(headers)})
+    await send({"type": "http.response.body", "body": response})
+
+
+@router.get("")
+async def list_patches(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    filters: Filters,
+    vmid: Annotated[str | None, Query(max_length=64)] = None,
+    mode: Mode | None = None,
+) -> Listed[PatchOperation]:
+    """List orders, newest first; all filters must match."""
+    more = {"vmid": parse_vmid(vmid), "mode": mode}
+    given = {**filters, **{name: value for name, value in more.items() if value is not None}}
+    return cast("Listed[PatchOperation]", await list_orders(control, person, "patch", paging, given))
+
+
+add_routes(
+    router,
+    "patch",
+    get=Route("Show an order with its package list.", MISSING),
+    cancel=Route(
+        "Cancel an order; its agent stops a script that runs. Needs the role operator.",
+        {**MISSING, 409: {"description": "It has already ended"}},
+    ),
+)
+
+
+@router.post("/{operation_id}/release", responses={**MISSING, 409: {"description": "It has not ended"}})
+async def release_patch(operation_id: str, person: AsPerson, control: Control) -> PatchOperation:
+    """Release the target of an ended order whose agent can no longer report that its script is over.
+
+    Nothing is stopped on the target: check there first. Needs the role operator.
+    """
+    operation = await control.database.write(lambda tx: service.release(tx, person, operation_id, control.clock()))
+    return service.to_response(operation)
+
+
+DIRECT = {("POST", "/api/patches"): place_directly}

@@ -1,0 +1,285 @@
+"""Batches of patch orders: placed atomically; each is then an ordinary order."""
+
+import uuid
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.accounts import audit, request_key
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.request_key import RequestKey
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.fleet import own_machine, selection, selection_warning
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.order_kind import record_of
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import options, unprotected
+from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.patching.store import batch_store as store
+from nanny_ops.control.patching.store.batch_store import Batch
+from nanny_ops.control.patching.store.unprotected_store import of_parents
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.patch import PatchRequest, PatchTerms
+from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
+
+#: Maximum orders per batch: they are written in one transaction, which blocks other writes.
+MAX_TARGETS = 1000
+#: Orders cancelled per transaction, so that other writes can run in between.
+CANCEL_BATCH = 100
+#: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty string.
+Picked = Mapping[tuple[str, str], str]
+
+
+@dataclass(frozen=True)
+class Plan:
+    """A planned batch: orders that are not yet stored, or the batch that the same request created before."""
+
+    batch: Batch
+    orders: Sequence[tuple[Candidate, Operation]] = ()
+    #: The record to send for each order, built before the write transaction.
+    records: Sequence[dict[str, Any]] = ()
+    dry: bool = False
+    repeated: bool = False
+
+
+def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime, picked: Picked | None = None) -> Plan:
+    """Find all matching targets and draft an order for each; this only reads, so it blocks no writes.
+
+    The same ``key`` with the same request gives the same batch for a day. Raises Forbidden, NotFound, Conflict,
+    ValidationFailed: for an order that is invalid for any target. If it is invalid for one target, that
+    target is skipped with the reason.
+    """
+    team_id = _team(person, request)
+    idempotency = request_key.read(person, key, request)
+    if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
+        idempotency.require_same(earlier.request_digest)
+        return Plan(earlier, repeated=True)
+    if not request.all and selection.is_empty(request.select):
+        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
+    patch.check_arguments(request.order)
+    options.check(tx, request.order, "lxc:0", team_id)
+    order.parse_expiry(request.order.expires_at, now, order.MAX_EXPIRY)
+    chosen = selection.choose(
+        tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
+    )
+    if len(chosen.targets) > MAX_TARGETS:
+        raise ValidationFailed(
+            f"select: {len(chosen.targets)} targets match, and a batch may have {MAX_TARGETS}; narrow it down.",
+            field="select",
+        )
+    batch_id = f"batch-{uuid.uuid4()}"
+    selection.read_ahead(tx, team_id, chosen.targets)
+    orders, refused = _orders(tx, person, request.order, chosen.targets, batch_id, now, picked or {})
+    if request.order.mode == "apply":
+        orders = _own_guest_last(tx, team_id, orders)
+    batch = Batch(
+        id=batch_id,
+        team_id=team_id,
+        request={
+            **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
+            "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
+            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings(),
+        },
+        skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
+        placed=len(orders),
+        created_by=person.id,
+        created_at=micros(now),
+        request_key=idempotency.name,
+        request_digest=idempotency.digest,
+    )
+    records = [] if request.dry else [record_of(drafted) for _, drafted in orders]
+    return Plan(batch, orders, records, dry=request.dry)
+
+
+def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
+    """Write a planned batch and notify its agents; return it, or the one that the same request has made meanwhile.
+
+    Raises Conflict if an agent was revoked or moved to another team since.
+    """
+    batch, orders = planned.batch, [item for _, item in planned.orders]
+    if batch.request_key:
+        earlier = store.by_request_key(tx, batch.request_key, request_key.since(now))
+        if earlier is not None:
+            RequestKey(batch.request_key, batch.request_digest or "").require_same(earlier.request_digest)
+            return Plan(earlier, repeated=True)
+    known = agents.get_many(tx, {item.agent_id for item in orders})
+    for item in known.values():
+        if item.status == "revoked" or item.team_id != batch.team_id:
+            raise Conflict(f"The agent on {item.hostname} was revoked or moved just now; place the batch again.")
+    store.add(tx, batch)
+    with tx.together():
+        for drafted, record in zip(orders, planned.records, strict=True):
+            operations.create(tx, drafted, record)
+    counts = {"placed": len(orders), "left_out": len(batch.skipped)}
+    audit.note(tx, "batch.create", batch.id, now, batch.team_id, **counts)
+    _emit(tx, batch, "batch.placed", now, **counts, mode=batch.request["order"]["mode"])
+    return planned
+
+
+def visible(tx: Tx, person: Person, key: str) -> Batch:
+    """Return a batch of one of the person's teams. Raises NotFound."""
+    found = store.get(tx, key, person.teams)
+    if found is None:
+        raise NotFound(f"There is no batch '{key[:64]}'.")
+    return found
+
+
+def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -> tuple[list[Operation], bool]:
+    """Cancel a bounded number of a batch's open orders; return them, and whether there may be more.
+
+    ``before`` is the number that earlier calls have cancelled. Idempotent. Raises NotFound, Forbidden.
+    """
+    batch = visible(tx, person, key)
+    person.require(batch.team_id, "operator", "patch")
+    reason = f"Cancelled with its batch by {person.email}."
+    found = store.open_orders(tx, batch.id, CANCEL_BATCH)
+    known = agents.get_many(tx, {item.agent_id for item in found})
+    with tx.together():
+        tx.read_ahead({("agent", key): item for key, item in known.items()})
+        ended = [operations.cancel(tx, item, reason, now) for item in found]
+    more = len(found) == CANCEL_BATCH
+    if batch.cancelled_at is None and not more:
+        store.cancel(tx, batch.id, micros(now))
+        audit.note(tx, "batch.cancel", batch.id, now, batch.team_id, cancelled=before + len(ended))
+        _emit(tx, batch, "batch.cancelled", now, cancelled=before + len(ended))
+    return ended, more
+
+
+def detail(tx: Tx, batch: Batch) -> PatchBatch:
+    """Return a batch as the API shows it, with each of its targets."""
+    orders = store.orders(tx, batch.id)
+    counted = [(item.status, item.outcome, 1) for item in orders]
+    waiting = sorted({item.reason for item in orders if Status(item.status) in OPEN and item.asked_at and item.reason})
+    return replace(
+        to_response(batch, counted),
+        waiting=waiting,
+        unprotected=sum(map(bool, map(unprotected.cause_of, orders))),
+        targets=[_target(item) for item in orders],
+        skipped=[Skipped(**item) for item in batch.skipped],
+    )
+
+
+def page(tx: Tx, person: Person, limit: int, offset: int, id_prefix: str = "") -> tuple[list[PatchBatch], int]:
+    """Return a page of batches, newest first, without their targets, and how many there are."""
+    found, total = store.page(tx, person.teams, limit, offset, id_prefix)
+    counts = store.summaries(tx, [batch.id for batch in found])
+    bare = of_parents(tx, [batch.id for batch in found])
+    return [replace(to_response(batch, counts[batch.id]), unprotected=len(bare[batch.id])) for batch in found], total
+
+
+def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) -> PatchBatch:
+    """Return a batch as lists show it; ``counted`` has the number of orders by status and outcome."""
+    summary: Counter[str] = Counter()
+    for status, outcome, number in counted:
+        summary[status if Status(status) in OPEN else outcome or status] += number
+    is_open = any(Status(status) in OPEN for status, _, _ in counted)
+    return PatchBatch(
+        id=batch.id,
+        dry=False,
+        state="open" if is_open else "ended",
+        **_restore(batch.request),
+        placed=batch.placed,
+        left_out=len(batch.skipped),
+        summary=dict(sorted(summary.items())),
+        created_by=batch.created_by,
+        created_at=stamp(from_micros(batch.created_at)),
+        cancelled_at=stamp_micros(batch.cancelled_at),
+    )
+
+
+def _orders(
+    tx: Tx,
+    person: Person,
+    terms: PatchTerms,
+    targets: Sequence[Candidate],
+    batch_id: str,
+    now: datetime,
+    picked: Picked,
+) -> tuple[list[tuple[Candidate, Operation]], list[Skipped]]:
+    placed: list[tuple[Candidate, Operation]] = []
+    refused: list[Skipped] = []
+    fields = {name: getattr(terms, name) for name in vars(terms)}
+    for target in targets:
+        if target.agent is None:
+            continue
+        vmid = "" if target.guest is None else f"{target.guest.kind}-{target.guest.vmid}"
+        request = PatchRequest(**fields, agent_id=target.agent.id, vmid=vmid, as_shown=picked.get(target.place, ""))
+        try:
+            draft = order.draft(tx, person, "patch", target.agent, request, now)
+        except NoScriptForTarget as error:
+            refused.append(selection.skipped(target, "no_script", error.message))
+        except (Conflict, ValidationFailed) as error:
+            refused.append(selection.skipped(target, "refused", error.message))
+        else:
+            named = {**draft.request, "name": target.name, "node": target.node}
+            # The oldest goes first: microseconds keep the order of the selection.
+            at = draft.created_at + len(placed)
+            placed.append((target, replace(draft, batch_id=batch_id, request=named, created_at=at)))
+    return placed, refused
+
+
+def _own_guest_last(
+    tx: Tx, team_id: str, orders: list[tuple[Candidate, Operation]]
+) -> list[tuple[Candidate, Operation]]:
+    """Mark the orders for the control plane's guests, which wait for all older ones of the batch."""
+    own = own_machine.places(tx, team_id, [target for target, _ in orders])
+    last = [
+        (target, replace(item, request={**item.request, "last": True}, created_at=item.created_at + len(orders)))
+        for target, item in orders
+        if target.place in own
+    ]
+    return [*(pair for pair in orders if pair[0].place not in own), *last]
+
+
+def preview(planned: Plan) -> PatchBatch:
+    """Return the preview of a planned batch."""
+    batch = planned.batch
+    targets = [replace(_target(order), operation_id="", status="") for _, order in planned.orders]
+    skipped = [Skipped(**item) for item in batch.skipped]
+    shown = to_response(batch, [])
+    return replace(shown, id="", dry=True, state="preview", targets=targets, skipped=skipped)
+
+
+def _emit(tx: Tx, batch: Batch, kind: str, now: datetime, **detail: Any) -> None:
+    event = change.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
+    change.emit(tx, change.Place(batch.team_id, "", None, ""), [event], micros(now))
+
+
+def _target(operation: Operation) -> BatchTarget:
+    return BatchTarget(
+        operation_id=operation.id,
+        agent_id=operation.agent_id,
+        target=operation.target,
+        name=operation.request.get("name", ""),
+        node=operation.request.get("node", ""),
+        status=operation.status,
+        outcome=operation.outcome,
+        reason=operation.reason,
+        package_count=(operation.result or {}).get("package_count"),
+        unprotected=unprotected.cause_of(operation),
+    )
+
+
+def _restore(request: dict[str, Any]) -> dict[str, Any]:
+    order = {name: value for name, value in request["order"].items() if name not in {"hooks", "probes"}}
+    nested = {name: value for name, value in options.restored(request["order"]).items() if name in {"hooks", "probes"}}
+    return {
+        "order": PatchTerms(**order, **nested),
+        "select": Select(**request["select"]),
+        "exclude": Select(**request["exclude"]),
+        "warnings": request.get("warnings", []),
+    }
+
+
+def _team(person: Person, request: BatchRequest) -> str:
+    """Return the team to select targets from. Raises Forbidden, NotFound, ValidationFailed."""
+    return person.team_for("operator", "patch", request.team_id)

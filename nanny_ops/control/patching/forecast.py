@@ -1,0 +1,223 @@
+"""What will not work as ordered, by what the agents last reported: for every preview, plan, form and schedule.
+
+A forecast refuses nothing, since the node may be different by the time of the patch. What an agent does not report is
+named as unknown.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Literal
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import query as agent_query
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.selection import Candidate, read_ahead
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.patching import forecast_protection as protection
+from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
+from nanny_ops.control.scripts.store import signature_store as signature
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
+from nanny_ops.protocol import times
+from nanny_ops.protocol.feature import BACKUP_FALLBACK
+from nanny_ops.protocol.patch import PatchRequest, PatchTerms
+from nanny_ops.protocol.policy import JobToken, PolicyReport
+
+#: Warnings in a list.
+MAX_WARNINGS = 20
+#: What follows if a node does not allow a kind of order.
+WITHOUT = {
+    "reboot": "it is patched, but not rebooted, which can halt the work",
+    "drain": "its maintenance cannot start",
+    "prune": "its last snapshot is never removed",
+}
+UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them; an older one never does.")
+
+
+@dataclass(frozen=True)
+class Work:
+    """Patches, with the further kinds of orders that go with them and the times at which they will begin."""
+
+    terms: PatchTerms
+    starts: Sequence[datetime]
+    kinds: Collection[str] = ()
+    offline: bool = False
+
+
+@dataclass(frozen=True)
+class Outlook:
+    """What is expected of a target; ``gap`` says why the protection that was asked for is missing or in doubt."""
+
+    protection: Literal["none", "snapshot", "backup"]
+    gap: str
+    warnings: list[str]
+    #: As in :class:`Shield`.
+    own_gap: str | None = None
+
+
+class Forecast:
+    """The forecast of some work, within one transaction."""
+
+    def __init__(self, tx: Tx, team_id: str, work: Work, machines: Sequence[Candidate], now: datetime) -> None:
+        """Read what is known of the targets with a few queries."""
+        self._tx, self._team_id, self._work, self._machines, self._now = tx, team_id, work, machines, now
+        self._policies: dict[str, PolicyReport | None] = {}
+        self._closed: dict[str, str] = {}
+        self._drafts: dict[object, tuple[str, str]] = {}
+        self._storages: dict[str, dict[str, dict[str, storage.Storage]]] = {}
+        read_ahead(tx, team_id, machines)
+
+    def warnings(self, *, refusals: bool = False) -> list[str]:
+        """Return each warning once, after the names of its targets.
+
+        ``refusals`` adds why a target would get no order, for callers that draft none themselves.
+        """
+        names: dict[str, list[str]] = defaultdict(list)
+        for machine in self._machines:
+            if refusals and (refusal := self._draft(machine)[1]):
+                names[f"{refusal} {protection.NOT_PATCHED}"].append(machine.name)
+                continue
+            outlook = self.of(machine)
+            for text in filter(None, (outlook.gap, *outlook.warnings)):
+                names[text].append(machine.name)
+        lines = [f"{join_names(targets)}: {text}" for text, targets in names.items()]
+        return lines[:MAX_WARNINGS] + [f"{len(lines) - MAX_WARNINGS} more warnings."] * (len(lines) > MAX_WARNINGS)
+
+    def of(self, machine: Candidate) -> Outlook:
+        """Return the outlook of one of the targets."""
+        if (agent := machine.agent) is None:
+            return Outlook("none", "", [])
+        rules = self._policy(agent)
+        token = (rules and rules.job_token) or UNREPORTED
+        shield = self._shield(machine, agent, token)
+        kinds = [*self._work.kinds, *(["prune"] if shield.kind == "snapshot" else [])]
+        of_node = [
+            *self._of_token(machine, token, shield),
+            *filter(None, (_forbidden(agent, rules, kind) for kind in kinds)),
+            *(self._of_policy(machine, agent, rules) if rules else ()),
+        ]
+        if of_node or shield.by_token:
+            self._ask_again(agent)
+        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks], shield.own_gap)
+
+    def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
+        terms, summary = self._work.terms, machine.guest
+        if terms.mode == "dry-run":
+            return Shield()
+        unused = terms.backup_storage and terms.protect in {"none", "require-snapshot"}
+        remarks = [f"The backup storage has no effect with the protection {terms.protect}."] if unused else []
+        if terms.protect == "none":
+            return Shield(remarks=remarks)
+        if summary is None:
+            return Shield(gap="A host has no snapshot or backup.")
+        guest = proxmox.known_guest(self._tx, summary.scope, summary.vmid)
+        storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
+        setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
+        shield = protection.of_guest(terms, setting, self._now)
+        return replace(shield, remarks=[*shield.remarks, *remarks])
+
+    def _of_token(self, machine: Candidate, token: JobToken, shield: Shield) -> Iterator[str]:
+        if (guest := machine.guest) is None:
+            return
+        path, starts = f"/vms/{guest.vmid}", self._work.terms.start_stopped and guest.status == "stopped"
+        if guest.kind == "qemu" and (gap := token_gap(token, path, "VM.GuestAgent.Unrestricted", "VM.Monitor")):
+            yield f"{gap} A virtual machine cannot be patched without that."
+        elif starts and (gap := token_gap(token, path, "VM.PowerMgmt")):
+            yield f"{gap} A stopped guest cannot be started without that."
+        elif shield.kind == "snapshot" and self._may_roll_back and (gap := token_gap(token, path, "VM.PowerMgmt")):
+            yield f"{gap} It would stay stopped after a rollback."
+        if token.state == "unknown" and (shield.kind != "none" or guest.kind == "qemu" or starts):
+            yield f"The privileges of jobs on {machine.node} are unknown. {token.reason}"
+
+    @property
+    def _may_roll_back(self) -> bool:
+        terms = self._work.terms
+        return terms.rollback == "auto" and bool(terms.probes or any(hook.stage == "post" for hook in terms.hooks))
+
+    def _of_policy(self, machine: Candidate, agent: Agent, rules: PolicyReport) -> Iterator[str]:
+        where = f"The local policy of {agent.hostname}"
+        if agent.id not in self._closed:
+            self._closed[agent.id] = self._closed_times(machine, rules)
+        if closed := self._closed[agent.id]:
+            yield f"{where} {closed}"
+        if self._work.offline and not rules.offline_windows:
+            yield f"{where} does not set offline_windows, so it is patched only while the control plane is reached."
+        offline = rules.signatures == "offline"
+        if (offline or rules.threshold > 1) and (script_id := self._draft(machine)[0]):
+            scripts = [script_id, *(hook.script_id for hook in self._work.terms.hooks)]
+            for key in (key for key in scripts if self._signers(key, offline=offline) < rules.threshold):
+                needed = f"{rules.threshold} {'offline ' * offline}signature{'s' * (rules.threshold > 1)}"
+                yield f"{where} requires {needed}, which the script {key} lacks. {protection.NOT_PATCHED}"
+
+    def _closed_times(self, machine: Candidate, rules: PolicyReport) -> str:
+        """Return the rest of a sentence about a policy whose times do not include a start; empty if they do."""
+        if rules.times is None or (self._work.terms.mode == "dry-run" and rules.dry_runs_anytime):
+            return ""
+        node = proxmox.known_node(self._tx, machine.place[0], machine.node)
+        try:
+            allowed = times.parse(rules.times, rules.time_zone or (node and node.body.get("timezone")) or "")
+        except SettingsError:
+            allowed = None
+        if allowed is None or allowed.zone is None:
+            return "has times whose zone is unknown, so it may refuse the patch; set time_zone there."
+        closed = next((start.astimezone(allowed.zone) for start in self._work.starts if not allowed.allow(start)), None)
+        return f"lets nothing begin on {closed:%a %Y-%m-%d at %H:%M}; it allows {allowed}." if closed else ""
+
+    def _signers(self, script_id: str, *, offline: bool) -> int:
+        tx, teams = self._tx, [self._team_id]
+        found = tx.found(("signatures", script_id, *teams), lambda: signature.of_script(tx, script_id, teams))
+        return len({item.key_id for item in found if not item.retired and not (offline and item.is_control_plane)})
+
+    def _draft(self, machine: Candidate) -> tuple[str, str]:
+        """Return the script of a target, or why it gets no order; only one of a node's like containers is drafted."""
+        if (agent := machine.agent) is None:
+            return "", f"No agent runs on its node {machine.node}."
+        rules, guest = self._policy(agent), machine.guest
+        like = guest and guest.kind == "lxc" and not self._work.terms.only and not (rules and rules.targets)
+        key = (agent.id, guest.ostype) if guest and like else machine.place
+        if key not in self._drafts:
+            vmid = machine.target.replace(":", "-") if guest else ""
+            request = PatchRequest(**vars(self._work.terms), agent_id=agent.id, vmid=vmid)
+            person = Person("", "", "", is_admin=False, roles={agent.team_id: "operator"})
+            try:
+                self._drafts[key] = patch.KIND.draft(self._tx, person, agent, request, self._now).script_id or "", ""
+            except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
+                self._drafts[key] = "", error.message
+        return self._drafts[key]
+
+    def _policy(self, agent: Agent) -> PolicyReport | None:
+        if agent.id not in self._policies:
+            self._policies[agent.id] = policy.get_policy(self._tx, agent)
+        return self._policies[agent.id]
+
+    def _ask_again(self, agent: Agent) -> None:
+        """Let a request that can wait ask the agent first, since its owner may just have mended this."""
+        if not is_silent(agent, self._now) and (reported := policies.get_last(self._tx, agent.id, [agent.team_id])):
+            agent_query.record_forbidden(agent, reported.at)
+
+    def _storages_of(self, scope: str) -> dict[str, dict[str, storage.Storage]]:
+        if scope not in self._storages:
+            self._storages[scope] = {}
+            for (node, name), row in storage.of_scope(self._tx, scope).items():
+                self._storages[scope].setdefault(node, {})[name] = row
+        return self._storages[scope]
+
+
+def _forbidden(agent: Agent, rules: PolicyReport | None, kind: str) -> str:
+    if not supports(agent, kind):
+        return f"The agent on {agent.hostname} cannot {kind}, so {WITHOUT[kind]}; update it."
+    if rules is None:
+        return f"The local policy of {agent.hostname} is unknown; unless it allows {kind}, {WITHOUT[kind]}."
+    if rules.operations is None or kind in rules.operations:
+        return ""
+    remedy = f'Add "{kind}" to operations in {rules.file or "its policy file"}.'
+    return f"The local policy of {agent.hostname} does not allow {kind}, so {WITHOUT[kind]}. {remedy}"

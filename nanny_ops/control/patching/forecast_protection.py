@@ -1,0 +1,147 @@
+"""Which snapshot or backup a guest will get, by the jobs' token, its disks and the storages of its node."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import lru_cache
+from typing import Any, Literal
+
+from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.control.orders import capacity
+from nanny_ops.protocol.patch_order import PatchOptions
+from nanny_ops.protocol.policy import JobToken
+from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
+
+#: Types of storages on which only qcow2 volumes have snapshots.
+NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
+NO_ACCESS = "Its node has no API token for jobs (docs/install.md, Tokens of Proxmox VE)."
+NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
+UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
+
+
+@dataclass(frozen=True)
+class Shield:
+    """The expected protection. ``gap`` says why it is missing or in doubt; ``remarks`` come and go by themselves."""
+
+    kind: Literal["none", "snapshot", "backup"] = "none"
+    gap: str = ""
+    remarks: list[str] = field(default_factory=list)
+    #: Whether the gap is due to the token of jobs.
+    by_token: bool = False
+    #: The gap by the guest's disks and backups alone; None if that is ``gap``.
+    own_gap: str | None = None
+
+
+@dataclass(frozen=True)
+class GuestSetting:
+    """What decides on the protection of a guest; ``storages`` are those of its node, by name."""
+
+    vmid: int
+    body: Mapping[str, Any]
+    storages: Mapping[str, Storage]
+    token: JobToken
+    #: Whether its agent makes a backup in place of a preferred snapshot.
+    falls_back: bool
+
+
+def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
+    """Return what the job of an order with a protection will achieve."""
+    if options.protect == "require-backup":
+        own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
+    else:
+        own_gap = _of_disks(guest).gap
+    return replace(_expected(options, guest, now), own_gap=own_gap)
+
+
+def _expected(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
+    found = _backup(options, guest, now) if options.protect == "require-backup" else _snapshot(guest)
+    preferred = options.protect == "prefer-snapshot"
+    if found.kind == "none" and preferred and options.backup_storage and guest.token.state != "missing":
+        if not guest.falls_back:
+            return replace(found, gap=f"{found.gap} Its agent makes no backup instead; update it. {UNPROTECTED}")
+        instead = _new_backup(guest, options.backup_storage)
+        gap = instead.gap if instead.kind == "backup" else f"{found.gap} {instead.gap}"
+        found = replace(instead, gap=gap, by_token=found.by_token or instead.by_token)
+    if found.kind != "none":
+        return found
+    return replace(found, gap=f"{found.gap} {UNPROTECTED if preferred else NOT_PATCHED}")
+
+
+def token_gap(token: JobToken, path: str, *privileges: str) -> str:
+    """Return why jobs are known to have none of these privileges on a path; empty otherwise."""
+    if token.state == "missing":
+        return NO_ACCESS
+    if not token.lacks(path, *privileges):
+        return ""
+    where = "it" if path.startswith("/vms/") else path  # without the number, guests share a warning
+    return f"The API token for jobs lacks {' or '.join(privileges)} on {where}."
+
+
+def _snapshot(guest: GuestSetting) -> Shield:
+    if gap := _guest_gap(guest, "VM.Snapshot"):
+        return Shield(gap=gap, by_token=True)
+    return _of_disks(guest)
+
+
+def _of_disks(guest: GuestSetting) -> Shield:
+    disks = {key: str(value) for key, value in guest.body.items() if value and _is_disk(key)}
+    doubt, used = "" if disks else "Its disks are unknown.", {}
+    for key, volume in sorted(disks.items()):
+        if key.startswith("unused") or "media=cdrom" in volume:
+            continue
+        if (found := capacity.VOLUME.match(volume)) is None:
+            return Shield(gap=f"{key} is a bind mount or a device, which has no snapshots.")
+        if (storage := guest.storages.get(found[1])) is None:
+            doubt = doubt or f"The type of the storage {found[1]} is unknown."
+        elif storage.kind in NO_SNAPSHOTS and ".qcow2" not in volume:
+            return Shield(gap=f"The storage {found[1]} ({storage.kind}) has no snapshots of raw volumes.")
+        else:
+            used[storage.name] = storage
+    return Shield("snapshot", doubt, [text for storage in used.values() if (text := _trouble(storage, "snapshot"))])
+
+
+def _backup(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
+    # Proxmox VE lists the backups of a guest only to those who may make one.
+    if gap := _guest_gap(guest, "VM.Backup"):
+        return Shield(gap=gap, by_token=True)
+    if _has_recent(options, guest, now):
+        return Shield("backup", backup_gap(guest.body))
+    if options.backup_storage:
+        return _new_backup(guest, options.backup_storage)
+    return Shield("backup", NO_BACKUP)
+
+
+def _has_recent(options: PatchOptions, guest: GuestSetting, now: datetime) -> bool:
+    age: float = now.timestamp() - (guest.body.get("backup") or {}).get("last_at", 0)
+    return bool(options.backup_max_age_hours) and age <= options.backup_max_age_hours * 3600
+
+
+def _new_backup(guest: GuestSetting, name: str) -> Shield:
+    token, storage = guest.token, guest.storages.get(name)
+    if gap := _guest_gap(guest, "VM.Backup") or token_gap(token, f"/storage/{name}", "Datastore.AllocateSpace"):
+        return Shield(gap=gap, by_token=True)
+    if storage is None and guest.storages:
+        return Shield(gap=f"Its node reports no storage {name}.")
+    if storage is None:
+        return Shield("backup", f"The storages of its node are unknown. {backup_gap(guest.body)}".strip())
+    if storage.content and "backup" not in storage.content.split(","):
+        return Shield(gap=f"The storage {name} takes no backups.")
+    return Shield("backup", backup_gap(guest.body), list(filter(None, [_trouble(storage, "backup")])))
+
+
+def _guest_gap(guest: GuestSetting, privilege: str) -> str:
+    path = f"/vms/{guest.vmid}"
+    return token_gap(guest.token, path, privilege) or token_gap(guest.token, path, "VM.Audit")
+
+
+def _trouble(storage: Storage, label: str) -> str:
+    if storage.status != "available":
+        return f"The storage {storage.name} on {storage.node} is not available, so a {label} may fail."
+    if storage.total and storage.used is not None and storage.total - storage.used < MIN_FREE_BYTES:
+        return f"The storage {storage.name} on {storage.node} has less than the 1 GiB free that a {label} needs."
+    return ""
+
+
+@lru_cache(maxsize=1024)
+def _is_disk(key: str) -> bool:
+    return capacity.DISK.fullmatch(key) is not None

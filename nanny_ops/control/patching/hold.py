@@ -1,0 +1,109 @@
+"""Packages that an order excludes because of package exceptions.
+
+An order stores the exclusions that a user gave and, separately, the holds that exceptions add. While the order is
+pending, the holds are recomputed whenever it is shown or sent. When it starts they are stored, and sent to the agent in
+the response that starts it. Older agents ignore that response and run the order as first received: if an exception was
+added since, their order is refused instead of started.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.lease_store import NOT_STARTED
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import options
+from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
+from nanny_ops.control.support.validators import tags
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.patch_order import Hold, HoldScope
+
+#: Widest first; if several exceptions hold a package, the narrowest gives the reason.
+SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
+
+
+def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
+    """Return the holds of one target, one per package, with the reason of the narrowest exception."""
+    own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
+    objects = {
+        "fleet": {""},
+        "group": own,
+        "host": {agent.id} if target == "host" else set(),
+        "guest": {guest.id} if guest is not None else set(),
+    }
+    found: dict[str, Hold] = {}
+    for scope in SCOPES:
+        for row in rows:
+            if row.scope == scope and row.object in objects[scope]:
+                found[row.package] = Hold(
+                    name=row.package, reason=row.reason, expires_at=stamp_micros(row.expires_at) or "", scope=scope
+                )
+    return list(found.values())
+
+
+def with_holds(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
+    """Return a request with its holds replaced by these."""
+    plain = {name: value for name, value in request.items() if name != "holds"}
+    return {**plain, "holds": [asdict(hold) for hold in held]} if held else plain
+
+
+def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation]:
+    """Return orders with their current holds; started or ended orders and other kinds are unchanged."""
+    waiting = [order for order in found if order.kind == "patch" and Status(order.status) in NOT_STARTED]
+    rows = {team: store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
+    matched = _matched(tx, waiting, rows)
+    fresh = {order.id: replace(order, request=with_holds(order.request, held)) for order, held in matched}
+    return [fresh.get(order.id, order) for order in found]
+
+
+def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[Operation]:
+    """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
+    return [order for order, held in _matched(tx, operations.open_patches(tx, team_id), {team_id: rows}) if held]
+
+
+def begin(tx: Tx, operation: Operation, now: datetime, *, amends: bool) -> tuple[Operation, str]:
+    """Return a patch with its current holds, and a refusal if its agent cannot be sent a new exclusion.
+
+    On PostgreSQL this locks the team's exceptions until the transaction ends.
+    """
+    if operation.kind != "patch":
+        return operation, ""
+    store.lock(tx, operation.team_id, shared=True)
+    [fresh] = current(tx, [operation], now)
+    if amends or fresh.request == operation.request:
+        return fresh, ""
+    known = set(options.excluded(operation.request))
+    missed = [hold for hold in options.holds(fresh.request) if hold.name not in known]
+    if not missed or operation.request["mode"] == "dry-run":
+        return operation, ""
+    reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
+    return operation, f"{reason} This version of the agent cannot update the order; place it again."
+
+
+def _matched(
+    tx: Tx, found: Sequence[Operation], rows: Mapping[str, Sequence[HeldPackage]]
+) -> list[tuple[Operation, list[Hold]]]:
+    if not any(rows.values()):
+        return [(order, []) for order in found]
+    known = agents.get_many(tx, {order.agent_id for order in found})
+    numbers = {order.vmid for order in found if order.vmid is not None}
+    places = store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
+    return [
+        (order, of(rows[order.team_id], known[order.agent_id], places.get(_key(order, known)), order.target))
+        for order in found
+    ]
+
+
+def _scope(agent: Agent) -> str:
+    return agent.cluster_pk or agent.id
+
+
+def _key(operation: Operation, known: Mapping[str, Agent]) -> tuple[str, int | None]:
+    return _scope(known[operation.agent_id]), operation.vmid

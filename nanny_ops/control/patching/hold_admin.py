@@ -1,0 +1,201 @@
+"""Package exceptions: added by users, merged into the exclusions of each order, and shown with every result."""
+
+import difflib
+import uuid
+from dataclasses import dataclass
+from datetime import datetime
+from operator import attrgetter
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import hold, options, package_pattern
+from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.patching.store import package_store as packages
+from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
+from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
+from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
+
+#: The request field that names the object, by scope.
+OBJECTS: dict[HoldScope, str] = {"fleet": "", "group": "tag", "host": "agent_id", "guest": "guest_id"}
+#: All must be equal: clients change a reason or an end by adding the new exception and then removing the old.
+IDENTITY = attrgetter("package", "scope", "object", "reason", "expires_at")
+
+
+@dataclass(frozen=True)
+class Reach:
+    """Orders that a change affects: the number of waiting ones; running ones are listed as not affected."""
+
+    waiting: int
+    running: list[UnaffectedOrder]
+
+
+def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tuple[HeldPackage, bool]:
+    """Add an exception, also for waiting orders; return it, and whether it is new.
+
+    An active exception with the same package, object, reason and end is returned instead. Raises
+    ValidationFailed, NotFound, Forbidden.
+    """
+    _check(request)
+    row = HeldPackage(
+        id=f"exception-{uuid.uuid4()}",
+        team_id=_team(tx, person, request),
+        scope=request.scope,
+        object=_object(request),
+        package=request.package,
+        reason=request.reason,
+        created_by=person.id,
+        created_at=micros(now),
+        expires_at=_expiry(request.expires_at, now),
+    )
+    store.lock(tx, row.team_id)
+    active = store.active(tx, row.team_id, micros(now))
+    for earlier in active:
+        if IDENTITY(earlier) == IDENTITY(row):
+            return earlier, False
+    if len(active) >= MAX_HOLDS:
+        raise ValidationFailed(f"package: a team can have {MAX_HOLDS} exceptions; remove some first.", field="package")
+    store.add(tx, row)
+    _emit(tx, row, "create", now)
+    return row, True
+
+
+def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
+    """Return an exception of one of the person's teams. Raises NotFound."""
+    found = store.get(tx, key, person.teams)
+    if found is None:
+        raise NotFound(f"There is no package exception '{key[:64]}'.")
+    return found
+
+
+def remove(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
+    """End an exception, also for waiting orders; running ones keep it. Idempotent.
+
+    Raises NotFound, Forbidden.
+    """
+    row = visible(tx, person, key)
+    person.require(row.team_id, "operator", "patch")
+    store.lock(tx, row.team_id)
+    if row.removed_at is None:
+        store.remove(tx, row.id, micros(now))
+        _emit(tx, row, "remove", now)
+    return visible(tx, person, key)
+
+
+def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
+    """Return the number of waiting orders that a change affects, and the running orders that it does not."""
+    held = row.removed_at is None  # or it was removed; another exception may still hold the package back
+    found = hold.current(tx, hold.open_in(tx, row.team_id, [row]), now)
+    matches = [(row.package in options.excluded(order.request)) == held for order in found]
+    both = list(zip(found, matches, strict=True))
+    waiting = [order for order, fits in both if fits and order.status != Status.RUNNING]
+    return Reach(
+        len(waiting), [_unreached(order) for order, fits in both if not fits and order.status == Status.RUNNING]
+    )
+
+
+def hint(tx: Tx, row: HeldPackage) -> str:
+    """Return a warning if an exception matches no package that the team's orders have listed, else an empty text."""
+    known = packages.names(tx, row.team_id)
+    if any(package_pattern.first_match(name, [row.package]) for name in known):
+        return ""
+    warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
+    wanted = row.package.lower()
+    if any(name.startswith(wanted) and name != wanted for name in known):
+        return f"{warning} For all packages whose names begin so, hold '{wanted}*'."
+    close = difflib.get_close_matches(wanted, known, n=1, cutoff=0.75)
+    return f"{warning} Did you mean '{close[0]}'?" if close else f"{warning} Check the name."
+
+
+def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:
+    """Return an exception as the API shows it; ``reached`` only after a change."""
+    expired = row.expires_at is not None and row.expires_at <= micros(now)
+    named = {field: "" for field in OBJECTS.values() if field}
+    if field := OBJECTS[_scope(row)]:
+        named[field] = row.object
+    return PackageException(
+        id=row.id,
+        package=row.package,
+        reason=row.reason,
+        scope=_scope(row),
+        **named,
+        created_by=row.created_by,
+        created_at=stamp(from_micros(row.created_at)),
+        expires_at=stamp_micros(row.expires_at),
+        removed_at=stamp_micros(row.removed_at),
+        active=not expired and row.removed_at is None,
+        reaches=None if reached is None else reached.waiting,
+        unreached=[] if reached is None else reached.running,
+    )
+
+
+def _check(request: ExceptionRequest) -> None:
+    package_pattern.check("package", request.package)
+    needed = OBJECTS[request.scope]
+    for field in OBJECTS.values():
+        if field and bool(getattr(request, field)) != (field == needed):
+            problem = "is required with" if field == needed else "cannot be used with"
+            raise ValidationFailed(f"{field}: {problem} the scope {request.scope}.", field=field)
+    for field in ("reason", "tag"):
+        if "\0" in getattr(request, field):
+            raise ValidationFailed(f"{field}: must not contain a NUL character.", field=field)
+
+
+def _team(tx: Tx, person: Person, request: ExceptionRequest) -> str:
+    """Return the team of the exception's object, and check that the object exists. Raises NotFound, Forbidden."""
+    if request.scope in {"fleet", "group"}:
+        return person.team_for("operator", "patch")
+    if request.scope == "host":
+        agent = agents.get(tx, request.agent_id, person.teams)
+        if agent is None:
+            raise NotFound(f"There is no agent '{request.agent_id}'.")
+        team_id = agent.team_id
+    else:
+        guest = inventory.guest(tx, request.guest_id, person.teams)
+        if guest is None:
+            raise NotFound(f"There is no guest '{request.guest_id}'.")
+        team_id = guest.team_id
+    person.require(team_id, "operator", "patch")
+    return team_id
+
+
+def _object(request: ExceptionRequest) -> str:
+    field = OBJECTS[request.scope]
+    named: str = getattr(request, field) if field else ""
+    return named.lower() if field == "tag" else named
+
+
+def _expiry(text: str, now: datetime) -> int | None:
+    if not text:
+        return None
+    try:
+        at = parse_stamp(text)
+    except ValidationFailed as error:
+        raise ValidationFailed(f"expires_at: {error.message}", field="expires_at") from None
+    if at <= now:
+        raise ValidationFailed("expires_at must be in the future.", field="expires_at")
+    return micros(at)
+
+
+def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
+    detail = {"package": row.package, "scope": row.scope, "object": row.object, "reason": row.reason}
+    audit.note(tx, f"exception.{verb}", row.id, now, row.team_id, **detail)
+    kind = "exception.added" if verb == "create" else "exception.removed"
+    event = change.Change(kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id})
+    change.emit(tx, change.Place(row.team_id, "", None, ""), [event], micros(now))
+
+
+def _unreached(order: Operation) -> UnaffectedOrder:
+    mode = str(order.request["mode"])
+    return UnaffectedOrder(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
+
+
+def _scope(row: HeldPackage) -> HoldScope:
+    return next(scope for scope in OBJECTS if scope == row.scope)

@@ -1,0 +1,254 @@
+"""Patch orders: validation and responses."""
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import guest_system
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet.store import snapshot_store as snapshots
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.target import Target
+from nanny_ops.control.patching import hold, options, package_pattern, preview
+from nanny_ops.control.patching.store import hold_store as exceptions
+from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.scripts.store.script_store import Script
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.support.validators import is_package
+from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
+from nanny_ops.patch_scripts.distribution import named
+from nanny_ops.protocol import patch_report
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.operation import ENDED, Status
+from nanny_ops.protocol.patch import (
+    DEFAULT_EXPIRY,
+    PackageChange,
+    PatchOperation,
+    PatchRecord,
+    PatchRequest,
+    PatchTerms,
+    ReplacedResult,
+    ResultMetadata,
+)
+from nanny_ops.protocol.patch_order import Hold
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.realtime import PATCH_OPERATIONS
+
+#: Fields that are stored for every order, beside its options.
+SPEC_FIELDS = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
+
+
+class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
+    """Patches of hosts and guests. Their results come with outputs; see ``services/result.py``."""
+
+    name = "patch"
+    noun = "patch operation"
+    request, result, response = PatchRequest, ResultMetadata, PatchOperation
+    channel = PATCH_OPERATIONS
+    lifetime = timedelta(seconds=DEFAULT_EXPIRY)
+
+    def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
+        """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
+        return options.with_defaults(request, settings.snapshot_keep, settings.snapshot_max_age_hours)
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
+        """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
+        check_arguments(request)
+        target = order_target.find(tx, agent, request.vmid, request.lxc_id)
+        options.check(tx, request, target.name, agent.team_id)
+        options.require_support(agent, request, target.name)
+        place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
+        held = hold.of(exceptions.active(tx, agent.team_id, micros(now)), agent, place, target.name)
+        if request.as_shown:
+            request = preview.apply_dry_run(tx, person, request, target.name, held)
+        spec = _without({**{name: getattr(request, name) for name in SPEC_FIELDS}, **options.to_stored(request)}, held)
+        if request.as_shown:
+            spec["as_shown"] = request.as_shown
+        if not supports(agent, ARGUMENT_LIST):
+            options.require_one_argument(spec)
+        script = _choose_script(tx, agent, target, request.script_id)
+        hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
+        policy.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
+        return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
+
+    def to_record(self, operation: Operation) -> PatchRecord:
+        """Return a patch as its agent gets it."""
+        spec = operation.request
+        return PatchRecord(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            mode=spec["mode"],
+            script_id=operation.script_id or "",
+            script_url=f"/api/patches/{operation.script_id}/script",
+            script_args=spec.get("script_args", ""),
+            lxc_id=operation.target.replace(":", "-") if operation.target.startswith("lxc:") else "",
+            vmid=str(operation.vmid or ""),
+            target=operation.target,
+            dry_run_probes=spec.get("dry_run_probes", False),
+            holds=options.holds(spec),
+            **options.restored(spec),
+            exclude=options.excluded(spec),
+            only=spec.get("only", []),
+            security_only=spec.get("security_only", False),
+            timeout_seconds=spec["timeout_seconds"],
+            expires_at=stamp(from_micros(operation.expires_at)),
+            created_at=stamp(from_micros(operation.created_at)),
+            status=operation.status,
+        )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, PatchRecord)
+        return {**{name: getattr(sent, name) for name in SPEC_FIELDS}, **options.to_stored(sent)}
+
+    def to_response(self, operation: Operation) -> PatchOperation:
+        """Return a patch as the API shows it, without its packages."""
+        return to_response(operation)
+
+    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[PatchOperation]:
+        """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
+        return [to_response(item) for item in hold.current(tx, found, now)]
+
+    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> PatchOperation:
+        """Return a patch with its package list and its report."""
+        if operation.result is None:
+            return self.to_responses(tx, [operation], now)[0]
+        body = patches.report_of(tx, operation.id)
+        report = None if body is None else _current(tx, operation, patch_report.restored(body))
+        found = replace(to_response(operation, patches.changes_of(tx, operation.id)), report=report)
+        return replace(found, differences=preview.differences(tx, operation, found))
+
+
+KIND = PatchKind()
+
+
+def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operation:
+    """Release the target of an ended order whose agent has not reported the end of its script. Idempotent.
+
+    Raises NotFound, Forbidden, and Conflict while it is open: an open order must be cancelled first.
+    """
+    operation = order.get(tx, person, operation_id, KIND.name)
+    person.require(operation.team_id, "operator", "patch")
+    if Status(operation.status) not in ENDED:
+        raise Conflict(
+            f"The operation is {operation.status}; cancel it before its target is released.", status=operation.status
+        )
+    if operation.held_until is None:
+        return operation
+    lease.release(tx, operation, now)
+    about = {"agent": operation.agent_id, "target": operation.target}
+    audit.note(tx, "patch.release", operation.id, now, operation.team_id, **about)
+    return replace(operation, held_until=None)
+
+
+def to_response(operation: Operation, packages: list[PackageChange] | None = None) -> PatchOperation:
+    """Return an operation as the API shows it."""
+    spec, result = operation.request, operation.result or {}
+    return PatchOperation(
+        id=operation.id,
+        agent_id=operation.agent_id,
+        mode=spec["mode"],
+        status=operation.status,
+        outcome=operation.outcome,
+        reason=operation.reason,
+        target=operation.target,
+        lxc_id=operation.target.replace(":", "-") if operation.target.startswith("lxc:") else "",
+        vmid=str(operation.vmid or ""),
+        script_id=operation.script_id or "",
+        script_url=f"/api/patches/{operation.script_id}/script",
+        script_args=spec["script_args"],
+        **options.restored(spec),
+        exclude=options.excluded(spec),
+        holds=options.holds(spec),
+        only=spec["only"],
+        security_only=spec["security_only"],
+        timeout_seconds=spec["timeout_seconds"],
+        created_by=operation.created_by,
+        as_shown=spec.get("as_shown", ""),
+        batch_id=operation.batch_id or "",
+        created_at=stamp(from_micros(operation.created_at)),
+        updated_at=stamp(from_micros(operation.updated_at)),
+        expires_at=stamp(from_micros(operation.expires_at)),
+        delivered_at=stamp_micros(operation.delivered_at),
+        started_at=stamp_micros(operation.started_at),
+        finished_at=stamp_micros(operation.finished_at),
+        waiting_for=waiting_for(operation),
+        silent_since=stamp_micros(operation.silent_at) if operation.status == Status.RUNNING else None,
+        holds_until=stamp_micros(operation.held_until),
+        duration=result.get("duration"),
+        exit_code=result.get("exit_code"),
+        stdout_truncated=result.get("stdout_truncated", False),
+        stderr_truncated=result.get("stderr_truncated", False),
+        package_count=result.get("package_count"),
+        package_list=packages,
+        outputs_dropped_at=stamp_micros(operation.outputs_dropped_at),
+        unprotected=result.get("unprotected", ""),
+        history=[ReplacedResult(**past) for past in result.get("history", [])],
+    )
+
+
+def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
+    """Return a report with whether the snapshot or backup has been removed since."""
+    shield = report.protection
+    if shield is None or not shield.name or operation.vmid is None:
+        return report
+    row = snapshots.named(tx, upkeep.place(tx, operation)[0], operation.vmid, shield.kind, shield.name)
+    gone = row is not None and row.state not in snapshots.EXISTING_STATES
+    return replace(report, protection=replace(shield, removed_since=True)) if gone else report
+
+
+def check_arguments(request: PatchTerms) -> None:
+    """Raise ValidationFailed for names and arguments that cannot be passed to a script."""
+    for pattern in request.exclude:
+        package_pattern.check("exclude", pattern)
+    for name in request.only:
+        if not is_package(name):
+            raise ValidationFailed(f"only: {name!r} is not the name of a package.", field="only")
+    if both := sorted(set(request.exclude) & set(request.only)):
+        raise ValidationFailed(f"only: '{both[0]}' is excluded at the same time.", field="only")
+    if "\0" in request.script_args:
+        raise ValidationFailed("script_args: must not contain a NUL character.", field="script_args")
+    try:
+        shlex.split(request.script_args)
+    except ValueError as error:
+        raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
+
+
+def _without(spec: dict[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
+    """Return a spec with the exceptions for its target. Raises Conflict if it names a package that is held back."""
+    by_pattern = {item.name: item for item in held}
+    for name in spec["only"]:
+        if pattern := package_pattern.first_match(name, by_pattern):
+            item = by_pattern[pattern]
+            until = f" until {item.expires_at}" if item.expires_at else ""
+            raise Conflict(f"'{name}' is held back{until}: {item.reason}", package=name)
+    return hold.with_holds(spec, held)
+
+
+def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
+    """Return the script that is named, or the shipped one for what the target runs."""
+    if script_id:
+        return scripts.named(tx, script_id, [agent.team_id])
+    guest, families = target.guest, [agent.platform, agent.platform_family]
+    if guest is not None:
+        families = guest_system.system_names(guest) or families
+    words = upkeep.system_names(tx, agent, target.name, families)
+    if guest is not None and guest.kind == "qemu" and not named(words):
+        raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
+    return scripts.for_families(tx, words)

@@ -1,0 +1,187 @@
+"""The options of a patch order: validation, required agent features, and storage."""
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.scripts import scripts
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.example_address import WHY, is_example
+from nanny_ops.protocol.feature import FEATURES, HOOKS, PROBES, PROTECTION, PRUNE, QEMU, SCRIPT_OPTIONS, START_STOPPED
+from nanny_ops.protocol.patch import PatchRecord, script_argv
+from nanny_ops.protocol.patch_order import (
+    OPTIONS,
+    SNAPSHOT_HOURS,
+    SNAPSHOT_KEEP,
+    Hold,
+    Hook,
+    PatchOptions,
+    option_argv,
+)
+from nanny_ops.protocol.probe import Probe
+
+ONE_ARGUMENT = (
+    "this agent passes a script a single argument; an order for it may have one of exclude, only, security_only, "
+    "the script's other options and a single argument in script_args"
+)
+T = TypeVar("T", bound=PatchOptions)
+PLAIN = asdict(PatchOptions())
+#: Valid names of a systemd unit and of a Proxmox VE storage.
+UNIT = re.compile(r"[A-Za-z0-9:_.@\\-]+")
+STORAGE = re.compile(r"[A-Za-z][A-Za-z0-9._-]*")
+#: The required field of each kind of probe.
+NEEDS = {"unit": ("unit",), "tcp": ("port",), "http": ("url", "port"), "command": ("argv",), "load": ("most",)}
+
+
+def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
+    """Raise ValidationFailed for invalid options, and NotFound if a hook's script does not exist."""
+    if target == "host" and options.protect not in {"none", "prefer-snapshot"}:
+        raise ValidationFailed(
+            "protect: a host has no snapshot or backup of its own; use none or prefer-snapshot.", field="protect"
+        )
+    if options.backup_storage and not STORAGE.fullmatch(options.backup_storage):
+        raise ValidationFailed("backup_storage: is not the name of a storage.", field="backup_storage")
+    for place, hook in enumerate(options.hooks):
+        if hook.script_url:
+            raise ValidationFailed(f"hooks.{place}: name the script by script_id only.", field="hooks")
+        if any("\0" in word for word in hook.args):
+            raise ValidationFailed(f"hooks.{place}: args must not contain a NUL character.", field="hooks")
+        scripts.named(tx, hook.script_id, [team_id])
+    for place, probe in enumerate(options.probes):
+        _check_probe(f"probes.{place}", probe)
+
+
+def needed(options: PatchOptions, target: str) -> dict[str, str]:
+    """Return the agent features that an order needs, each with the option that needs it."""
+    requested = {
+        SCRIPT_OPTIONS: bool(option_argv(options)),
+        PROTECTION: options.protect != "none",
+        PRUNE: _differs(options),
+        HOOKS: bool(options.hooks),
+        PROBES: bool(options.probes or options.bake_seconds),
+        START_STOPPED: options.start_stopped,
+        QEMU: target.startswith("qemu:"),
+    }
+    return {name: FEATURES[name] for name, wanted in requested.items() if wanted}
+
+
+def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
+    """Raise Conflict unless the agent supports everything that an order needs."""
+    missing = {name: subject for name, subject in needed(options, target).items() if not supports(agent, name)}
+    if missing:
+        raise Conflict(
+            f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot do this: "
+            f"{'; '.join(missing.values())}. Update it, or leave that out.",
+            features=sorted(missing),
+        )
+
+
+def script_arguments(spec: Mapping[str, Any]) -> list[str]:
+    """Return the arguments of a patch script, beside the mode."""
+    record = PatchRecord(
+        id="",
+        agent_id="",
+        mode="apply",
+        script_id="",
+        script_url="",
+        exclude=excluded(dict(spec)),
+        only=spec.get("only", []),
+        security_only=spec.get("security_only", False),
+        **{name: spec[name] for name in OPTIONS if name in spec},
+    )
+    return script_argv(record, shlex.split(spec.get("script_args", "")))
+
+
+def require_one_argument(spec: Mapping[str, Any]) -> None:
+    """Raise ValidationFailed for an order whose script needs more than one argument.
+
+    An agent that passes only one would drop an exclusion, and upgrade too much.
+    """
+    if len(script_arguments(spec)) > 1:
+        raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")
+
+
+def with_defaults(options: T, keep: int, hours: int) -> T:
+    """Return options with these defaults for the number and age of snapshots to keep."""
+    if not options.protect.endswith("snapshot"):
+        return options
+    requested, limit = options.snapshot_keep, options.snapshot_max_age_hours
+    keep, hours = keep if requested is None else requested, hours if limit is None else limit
+    return replace(options, snapshot_keep=keep, snapshot_max_age_hours=hours)
+
+
+def to_stored(options: PatchOptions) -> dict[str, Any]:
+    """Return the options to store: those that differ from their defaults."""
+    kept = {name: value for name, value in _plain(options).items() if value != PLAIN[name]}
+    for hook in kept.get("hooks", ()):
+        hook["script_url"] = f"/api/patches/{hook['script_id']}/script"
+    return kept
+
+
+def restored(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Return stored options as fields of a record."""
+    found = {name: spec[name] for name in OPTIONS if name in spec}
+    found["hooks"] = [Hook(**item) for item in spec.get("hooks", ())]
+    found["probes"] = [Probe(**item) for item in spec.get("probes", ())]
+    return found
+
+
+def holds(spec: Mapping[str, Any]) -> list[Hold]:
+    """Return the stored holds."""
+    return [Hold(**item) for item in spec.get("holds", ())]
+
+
+def excluded(spec: Mapping[str, Any]) -> list[str]:
+    """Return the packages that an order excludes: those that a user named, then those that are held."""
+    named: list[str] = spec.get("exclude", [])
+    return [*named, *(item["name"] for item in spec.get("holds", ()) if item["name"] not in named)]
+
+
+def _differs(options: PatchOptions) -> bool:
+    """Return whether the snapshot retention differs from the default that every agent applies."""
+    requested = (options.snapshot_keep, options.snapshot_max_age_hours)
+    return options.protect.endswith("snapshot") and any(
+        item not in (None, default) for item, default in zip(requested, (SNAPSHOT_KEEP, SNAPSHOT_HOURS), strict=True)
+    )
+
+
+def _plain(options: PatchOptions) -> dict[str, Any]:
+    plain = {name: getattr(options, name) for name in OPTIONS}
+    return {
+        **plain,
+        "hooks": [asdict(item) for item in options.hooks],
+        "probes": [asdict(item) for item in options.probes],
+    }
+
+
+def _check_probe(field: str, probe: Probe) -> None:
+    names = NEEDS.get(probe.kind, ())
+    if names and not any(getattr(probe, name) for name in names):
+        needed = " or ".join(names)
+        raise ValidationFailed(f"{field}: a probe of the kind {probe.kind} needs {needed}.", field="probes")
+    if probe.kind == "unit" and not UNIT.fullmatch(probe.unit):
+        raise ValidationFailed(f"{field}: {probe.unit!r} is not the name of a unit.", field="probes")
+    if probe.url and not _is_address(probe.url):
+        raise ValidationFailed(
+            f"{field}: url must begin with http:// or https:// and contain no password.", field="probes"
+        )
+    for host in (probe.host, urlsplit(probe.url).hostname or ""):
+        if is_example(host):
+            raise ValidationFailed(f"{field}: {host} {WHY}.", field="probes")
+    words = (probe.unit, probe.host, probe.url, probe.path, probe.body, *probe.argv)
+    if any("\0" in word for word in words):
+        raise ValidationFailed(f"{field}: must not contain a NUL character.", field="probes")
+
+
+def _is_address(url: str) -> bool:
+    try:
+        parts = urlsplit(url)
+        return parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.password is None
+    except ValueError:
+        return False

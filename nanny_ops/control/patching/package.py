@@ -1,0 +1,206 @@
+"""Packages of hosts and guests, stored from results, so that a search over the fleet is one query."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from univers.versions import DebianVersion
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.agent_service import health
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import options
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.store import package_store as store
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.operation import Outcome, Status
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
+
+#: Actions that remove a package.
+GONE = frozenset({"remove", "purge"})
+#: Words for the reasons whose names do not explain them.
+REASONS = {
+    "held": "held by the package manager",
+    "pinned": "pinned in the package manager",
+    "kept_back": "kept back by its dependencies",
+    "phased": "phased update",
+    "excluded": "excluded in the order",
+    "not_selected": "not selected in the order",
+    "not_security": "not a security update",
+    "exception": "on hold",
+    "conffile": "changed configuration file",
+    "security_unknown": "not known to be a security update",
+    "not_fetched": "download failed",
+    "failed": "installation failed",
+}
+#: Packages that a sentence names.
+MAX_NAMED = 5
+
+
+def remember(
+    tx: Tx,
+    operation: Operation,
+    changes: Iterable[PackageChange] | None,
+    now: datetime,
+    report: PatchReport | None = None,
+) -> None:
+    """Store the packages in the result of an ended patch operation; ``changes`` is None if it has no list. Idempotent.
+
+    A dry run lists all pending updates unless the order restricted it, so packages missing there are up to date. An
+    applied change leaves nothing pending for its package, unless it was rolled back. What a run has left uninstalled
+    stays pending, with the reason.
+    """
+    if operation.target != "host":
+        store.adopt(tx, operation.agent_id, operation.target)
+    planned, undone = operation.request.get("mode") == "dry-run", bool(report and report.rolled_back)
+    completed = operation.status == Status.COMPLETED and changes is not None
+    # The list of an apply that failed otherwise may name packages that are half installed.
+    reliable = completed or planned or undone or operation.outcome == Outcome.PARTIAL
+    listed = {change.name: change for change in changes or () if reliable}
+    installed = not (planned or undone)
+    before = {row.name: row for row in store.pending_of(tx, operation.agent_id, operation.target)}
+    rows = {
+        name: _row(
+            operation, change, now, installed=installed, left_because=Outcome.ROLLED_BACK.value if undone else ""
+        )
+        for name, change in listed.items()
+        if change.action not in GONE
+    }
+    for left in report.left if report else ():
+        if row := _left_row(operation, left, rows.get(left.name), before.get(left.name), now, installed=installed):
+            rows[left.name] = row
+    store.drop(tx, operation.agent_id, operation.target, listed.keys() - rows.keys() if installed else ())
+    store.remember(tx, rows.values())
+    if completed and planned and covers_all_packages(operation):
+        excluded = options.excluded(operation.request)  # not every script reports what it has left
+        settled = [
+            row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
+        ]
+        store.mark_up_to_date(tx, operation.agent_id, operation.target, settled, operation.id, micros(now))
+
+
+def describe_left(tx: Tx, agent_id: str, target: str) -> str:
+    """Say which security fixes the last orders have left uninstalled, and why; empty if there are none."""
+    left = [row for row in store.pending_of(tx, agent_id, target) if row.left_because and row.installed]
+    fixes, unrated = ([row for row in left if row.security is rating] for rating in (True, None))
+    return " ".join(
+        f"{start} {_name_with_reasons(rows)}."
+        for start, rows in (("Security fixes not installed:", fixes), ("Unrated updates not installed:", unrated))
+        if rows
+    )
+
+
+def describe_reason(left_because: str) -> str:
+    """Return in a few words why a package was left."""
+    return REASONS.get(left_because) or left_because.replace("_", " ")
+
+
+def _name_with_reasons(rows: Sequence[store.Package]) -> str:
+    named = ", ".join(f"{row.name} ({describe_reason(row.left_because)})" for row in rows[:MAX_NAMED])
+    return f"{named} and {len(rows) - MAX_NAMED} more" if rows[MAX_NAMED:] else named
+
+
+def _left_row(
+    operation: Operation,
+    left: RemainingPackage,
+    changed: store.Package | None,
+    known: store.Package | None,
+    now: datetime,
+    *,
+    installed: bool,
+) -> store.Package | None:
+    """Return the row of a package that a run has left; None if it does not count as pending.
+
+    An ordinary update that the package manager itself holds back does not count: no order could install it.
+    """
+    old = changed.installed if changed else left.old_version
+    if (changed and not installed) or not (old and left.version) or old == left.version:
+        return None
+    security = False if left.why == "not_security" else left.security
+    if security is None and known and known.candidate == left.version:  # older agents do not pass the rating on
+        security = known.security
+    if security is False and left.why in store.LEFT_BY_MANAGER:
+        return None
+    change = PackageChange(name=left.name, old_version=old, version=left.version, security=security)
+    return _row(operation, change, now, installed=False, left_because=left.why or "unknown")
+
+
+@dataclass(frozen=True)
+class Page:
+    """One page of rows, and how many there are on all pages."""
+
+    items: list[dict[str, Any]]
+    total: int
+
+
+def find(
+    tx: Tx, person: Person, wanted: store.PackageFilter, below: str | None, limit: int, offset: int, now: datetime
+) -> Page:
+    """Find the hosts and guests with a package; ``below`` selects installed versions that are older.
+
+    Versions that cannot be compared are included. Raises ValidationFailed for an invalid ``below``.
+    """
+    bound = None if below is None else _version(below)
+    if below is not None and bound is None:
+        raise ValidationFailed(f"below: '{below}' is not a valid Debian package version.", field="below")
+    found = store.list_targets(tx, person.teams, wanted)
+    if bound is not None:
+        older = {version for version in {row.installed for row in found} if version and _is_below(version, bound)}
+        found = [row for row in found if row.installed in older]
+    return Page([_to_response(row, now) for row in found[offset : offset + limit]], len(found))
+
+
+def _version(text: str) -> DebianVersion | None:
+    try:
+        return None if any(sign.isspace() for sign in text) else DebianVersion(text)
+    except ValueError:
+        return None
+
+
+def _is_below(installed: str, bound: DebianVersion) -> bool:
+    version = _version(installed)
+    return version is None or bool(version < bound)
+
+
+def _to_response(row: store.PackageOnTarget, now: datetime) -> dict[str, Any]:
+    return {
+        **{name: getattr(row, name) for name in ("name", "installed", "candidate", "security", "target")},
+        "pending": bool(row.installed) and row.installed != row.candidate,
+        "left_because": row.left_because,
+        "agent_id": row.agent_id,
+        "hostname": row.hostname,
+        "guest_id": row.guest_id,
+        "guest_name": row.guest_name,
+        "vmid": row.vmid,
+        "operation_id": row.operation_id,
+        "seen_at": stamp_micros(row.seen_at),
+        "freshness_seconds": max(0, (micros(now) - row.seen_at) // 1_000_000),
+        "stale": row.status == "revoked" or health(row.last_seen, now) in {"offline", "unknown"},
+    }
+
+
+def _row(
+    operation: Operation, change: PackageChange, now: datetime, *, installed: bool, left_because: str
+) -> store.Package:
+    return store.Package(
+        agent_id=operation.agent_id,
+        target=operation.target,
+        name=change.name,
+        team_id=operation.team_id,
+        installed=change.version if installed else change.old_version,
+        candidate=change.version,
+        security=None if installed else change.security,
+        operation_id=operation.id,
+        seen_at=micros(now),
+        left_because=left_because,
+    )
+
+
+def covers_all_packages(operation: Operation) -> bool:
+    """Check whether the order covered all packages; if not, a missing package means nothing."""
+    spec = operation.request
+    return not (spec.get("only") or spec.get("security_only"))

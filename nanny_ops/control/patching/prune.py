@@ -1,0 +1,320 @@
+"""Removal of old snapshots that orders made: which to remove, the orders for their agents, and the results.
+
+Only snapshots that an order is known to have made are removed. One stays while an open order may still roll back to it,
+and where no agent can remove it.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import snapshot as snapshots
+from nanny_ops.control.fleet.snapshot_status import LastReadings
+from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.store import prune_store as store
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.feature import PRUNE
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.prune import (
+    DEFAULT_TIMEOUT,
+    MAX_SNAPSHOTS,
+    Doomed,
+    KeptSnapshot,
+    Prune,
+    PruneRecord,
+    PruneRequest,
+    PruneResult,
+    Pruning,
+    Removal,
+)
+from nanny_ops.protocol.realtime import PRUNE_OPERATIONS
+
+#: Maximum snapshots examined for one request, and maximum orders that it may create.
+MAX_ROWS, MAX_ORDERS = 100_000, 500
+HOUR = 3600 * 1_000_000
+#: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
+STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
+
+
+class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
+    """Removal of snapshots of one guest. One request may create many orders, so they are placed by :func:`place`."""
+
+    name = "prune"
+    noun = "removal of snapshots"
+    request, result, response = PruneRequest, PruneResult, Prune
+    channel = PRUNE_OPERATIONS
+    placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
+    uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
+
+    def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:
+        """Return the outcome for each snapshot."""
+        del succeeded
+        return {"removals": [asdict(removal) for removal in _plain(result)]}
+
+    def on_end(self, tx: Tx, operation: Operation, result: PruneResult, now: datetime) -> None:
+        """Store the outcome for each snapshot, with the reason if it was not removed."""
+        _store_outcomes(tx, operation, _plain(result), now)
+
+    def to_record(self, operation: Operation) -> PruneRecord:
+        """Return an order as its agent gets it."""
+        return PruneRecord(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            lxc_id=f"lxc-{operation.vmid}" if operation.target.startswith("lxc:") else "",
+            vmid=str(operation.vmid),
+            target=operation.target,
+            snapshots=[Doomed(**snapshot) for snapshot in operation.request["snapshots"]],
+            status=operation.status,
+            timeout_seconds=operation.request["timeout_seconds"],
+            expires_at=stamp(from_micros(operation.expires_at)),
+            created_at=stamp(from_micros(operation.created_at)),
+        )
+
+    def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
+        sent = msgspec.convert(record, PruneRecord)
+        return {"snapshots": [asdict(item) for item in sent.snapshots], "timeout_seconds": sent.timeout_seconds}
+
+    def to_response(self, operation: Operation) -> Prune:
+        """Return an order as the API shows it."""
+        spec, result = operation.request, operation.result or {}
+        return Prune(
+            id=operation.id,
+            agent_id=operation.agent_id,
+            target=operation.target,
+            vmid=str(operation.vmid),
+            guest=spec.get("name", ""),
+            status=operation.status,
+            outcome=operation.outcome,
+            reason=operation.reason,
+            snapshots=[snapshot["name"] for snapshot in spec["snapshots"]],
+            removals=[Removal(**removal) for removal in result.get("removals", ())],
+            created_by=operation.created_by,
+            created_at=stamp(from_micros(operation.created_at)),
+            updated_at=stamp(from_micros(operation.updated_at)),
+            expires_at=stamp(from_micros(operation.expires_at)),
+            started_at=stamp_micros(operation.started_at),
+            finished_at=stamp_micros(operation.finished_at),
+        )
+
+
+KIND = PruneKind()
+
+
+@dataclass(frozen=True)
+class Retention:
+    """The default number of snapshots to keep, and their maximum age in hours."""
+
+    keep: int
+    hours: int
+
+
+def place(
+    tx: Tx, person: Person, request: PruneRequest, default: Retention, now: datetime
+) -> tuple[Pruning, list[str]]:
+    """Order the removal of snapshots that are too old or too many, or preview it with ``dry``; return the orders' ids.
+
+    Raises Forbidden, NotFound, ValidationFailed.
+    """
+    person.allow("patch")
+    teams = person.teams_for("operator", "patch")
+    _require_exists(tx, person, request)
+    keep, hours = request.keep, request.older_than_hours
+    if keep is None and hours is None:
+        keep, hours = default.keep, default.hours
+    wanted = Filter(
+        guest_id=request.guest_id,
+        agent_id=request.agent_id,
+        cluster=request.cluster,
+        kind="snapshot",
+        states=EXISTING_STATES,
+    )
+    found, _ = snapshot_store.page(tx, teams, wanted, MAX_ROWS, 0)
+    to_remove = _to_remove(found, keep, hours, micros(now))
+    until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
+    created, skipped = _orders(tx, to_remove, person.id, until, now)
+    if len(created) > MAX_ORDERS:
+        raise ValidationFailed(
+            f"{len(created)} guests match, and one request may cover at most {MAX_ORDERS}; narrow it."
+        )
+    if not request.dry:
+        created = [operations.create(tx, order) for order in created]
+    orders_ = [KIND.to_response(order) for order in created]
+    if request.dry:
+        orders_ = [replace(order, id="", status="") for order in orders_]
+    answer = Pruning(dry=request.dry, keep=keep, older_than_hours=hours, orders=orders_, spared=skipped)
+    return answer, [] if request.dry else [order.id for order in created]
+
+
+def is_due(tx: Tx, now: datetime) -> bool:
+    """Return whether any snapshot has expired."""
+    return bool(snapshot_store.expired(tx, micros(now), 1))
+
+
+def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
+    """Order the removal of expired snapshots; those that cannot be removed are retried a day later."""
+    due = snapshot_store.expired(tx, micros(now), limit)
+    for row in due:
+        snapshot_store.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
+    orders, skipped = _orders(tx, due, KIND.name, micros(now + KIND.lifetime), now)
+    reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in skipped}
+    for row in due:
+        if row.id in reasons and (found := snapshot_store.find(tx, row.id, [row.team_id])) is not None:
+            snapshot_store.put(tx, replace(found, reason=reasons[row.id]), known=True)
+    return [operations.create(tx, order) for order in orders]
+
+
+def _require_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
+    """Check that the agent, guest or cluster of a request exists. Raises NotFound, Forbidden."""
+    if request.agent_id:
+        agent = agents.get(tx, request.agent_id, person.teams)
+        if agent is None:
+            raise NotFound(f"There is no agent '{request.agent_id}'.")
+        person.require(agent.team_id, "operator", "patch")
+    if request.guest_id:
+        guest = inventory.guest(tx, request.guest_id, person.teams)
+        if guest is None:
+            raise NotFound(f"There is no guest '{request.guest_id}'.")
+        person.require(guest.team_id, "operator", "patch")
+    names = inventory.names(tx, person.teams, "cluster") if request.cluster else {}
+    if request.cluster and request.cluster not in {*names, *names.values()}:
+        raise NotFound(f"There is no cluster '{request.cluster}'.")
+
+
+def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
+    """Return snapshots that are too old or beyond the number to keep per guest; foreign ones count only by age."""
+    to_remove: list[Snapshot] = []
+    counted: dict[tuple[str, int], int] = {}
+    for row in found:  # the newest first
+        place = (row.scope, row.vmid)
+        old = hours is not None and now - (row.made_at or row.created_at) > hours * HOUR
+        if row.state in MANAGED_STATES:
+            counted[place] = counted.get(place, 0) + 1
+            old = old or (keep is not None and counted[place] > keep)
+        if old:
+            to_remove.append(row)
+    return to_remove[::-1]
+
+
+def _orders(
+    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: int, now: datetime
+) -> tuple[list[Operation], list[KeptSnapshot]]:
+    """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
+    choice = _Choice.of(tx, to_remove, now)
+    kept, removals = [], dict[tuple[str, int], list[Snapshot]]()
+    for row in to_remove:
+        cause, reason = choice.skip_reason(tx, row, now)
+        if cause == "gone":
+            continue
+        if cause:
+            kept.append(KeptSnapshot(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=cause, reason=reason))
+        else:
+            removals.setdefault((row.scope, row.vmid), []).append(row)
+    orders = [
+        choice.operation(place, snapshots[:MAX_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
+    ]
+    return orders, kept
+
+
+@dataclass(frozen=True)
+class _Choice:
+    """The data that decides whether a snapshot may be removed, and by which agent."""
+
+    guests: dict[tuple[str, int], Any]
+    readings: LastReadings
+    busy: Collection[str]
+    reporting: dict[tuple[str, str], str]
+    agents: dict[str, Agent]
+
+    @classmethod
+    def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
+        reporting = selection.reporting(tx, {row.team_id for row in to_remove})
+        return cls(
+            guests=snapshot_store.guests_of(tx, to_remove),
+            readings=LastReadings.of(tx, {row.scope for row in to_remove}, now),
+            busy=snapshot_store.in_use(tx, to_remove, micros(now)),
+            reporting=reporting,
+            agents=agents.get_many(tx, set(reporting.values())),
+        )
+
+    def agent(self, row: Snapshot) -> Agent | None:
+        """Return the agent on the node that the guest is on now."""
+        guest = self.guests.get((row.scope, row.vmid))
+        return None if guest is None else self.agents.get(self.reporting.get((row.scope, guest.node), ""))
+
+    def skip_reason(self, tx: Tx, row: Snapshot, now: datetime) -> tuple[str, str]:
+        """Return why a snapshot cannot be removed, as a code and a sentence; both are empty if it can."""
+        guest, agent = self.guests.get((row.scope, row.vmid)), self.agent(row)
+        if row.state not in MANAGED_STATES or row.operation_id is None:
+            return "foreign", "Its name has the prefix of nanny-ops, but no known order made it."
+        if row.operation_id in self.busy:
+            return "in_use", f"{row.operation_id} has not ended and may still roll the guest back to it."
+        presence = self.readings.get_presence(row, guest)
+        if presence.exists is False:
+            return "gone", ""
+        if guest is None or guest.unknown_since is not None:
+            return "unknown", presence.reason or "The state of its guest is unknown."
+        if agent is None:
+            return "no_agent", f"No agent runs on {guest.node}."
+        if PRUNE not in agent.features:
+            return "cannot", f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot; update it."
+        for other in store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):
+            return "ordered", f"{other.id} is {other.status}."
+        try:
+            policy.require_allowed(tx, agent, KIND.name, row.vmid, now)
+        except Conflict as error:
+            return "refused", error.message
+        return "", ""
+
+    def operation(
+        self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: int, now: datetime
+    ) -> Operation:
+        """Return the order that removes some snapshots of a guest."""
+        guest, agent = self.guests[place], self.agent(snapshots[0])
+        assert agent is not None  # noqa: S101  checked before
+        named = [{"name": row.name, "operation_id": row.operation_id} for row in snapshots]
+        spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
+        created = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
+        return replace(
+            orders.build(KIND.name, agent, created, actor, from_micros(until), now), team_id=snapshots[0].team_id
+        )
+
+
+def _plain(result: PruneResult) -> list[Removal]:
+    return [replace(removal, reason=plain(removal.reason), upid=plain(removal.upid)) for removal in result.removals]
+
+
+def _store_outcomes(tx: Tx, operation: Operation, removals: Iterable[Removal], now: datetime) -> None:
+    """Store the outcome for each named snapshot, with the reason if it was not removed."""
+    scope, _ = upkeep.place(tx, operation)
+    named = {removal["name"] for removal in operation.request["snapshots"]}
+    for removal in removals:
+        row = (
+            snapshot_store.named(tx, scope, operation.vmid or 0, "snapshot", removal.name)
+            if removal.name in named
+            else None
+        )
+        if row is None or row.state not in EXISTING_STATES:
+            continue
+        if removal.outcome in STATE_BY_RESULT:
+            by = operation.id if removal.outcome == "removed" else None
+            snapshots.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
+        else:
+            snapshot_store.put(tx, replace(row, reason=removal.reason), known=True)

@@ -1,0 +1,103 @@
+"""Take back from agents the orders that the database has lost, by a restore from a backup or a rollback.
+
+An order that is unknown here is recorded in its agent's name: who placed it is lost. Its result follows by the usual
+route. The agent's word only adds history; nothing is sent to any agent because of it.
+"""
+
+import re
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any, get_args
+
+import msgspec
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_kind
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.order_kind import Draft
+from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.operation import MOVES, AckAnswer, Kind, Status
+from nanny_ops.protocol.order import MAX_TIMEOUT
+from nanny_ops.protocol.recovery import KnownOrders, RecoveredOrder
+
+#: The turns of an investigation are kept only here, so its agent has nothing to give back.
+KINDS = frozenset(get_args(Kind)) - {"investigation"}
+_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_TARGET = re.compile(r"host|agent|(?:lxc|qemu):([1-9][0-9]{0,8})")
+
+
+def find_lost(tx: Tx, agent: HostAgent, known: KnownOrders, keep_days: int, now: datetime) -> list[str]:
+    """Return the agent's orders without a result here, except those that retention has deleted.
+
+    Raises ValidationFailed.
+    """
+    changed = {key: _instant("orders", at, now) for key, at in known.orders.items() if _ID.fullmatch(key)}
+    found = store.get_many(tx, changed)
+    # An order ends here before its agent notes that.
+    since = micros(now - timedelta(days=keep_days) + timedelta(hours=1)) if keep_days else 0
+    return [key for key, at in changed.items() if (_awaits_result(found[key], agent) if key in found else at > since)]
+
+
+def recover(tx: Tx, agent: HostAgent, order_id: str, ran: RecoveredOrder, now: datetime) -> AckAnswer:
+    """Record that an agent has begun an order, so that its result is accepted; idempotent.
+
+    Raises ValidationFailed, NotFound, and Forbidden for another agent's order.
+    """
+    started_at = _instant("started_at", ran.started_at, now)
+    finished_at = max(started_at, _instant("finished_at", ran.finished_at, now)) if ran.finished_at else None
+    if store.find(tx, order_id) is None:
+        created = operations.create(tx, _rebuild(tx, agent, order_id, ran.record, started_at, now))
+        audit.note(tx, "order.recover", order_id, now, created.team_id, kind=created.kind, started_at=ran.started_at)
+    operation = operations.owned(tx, agent, order_id)
+    answer = lease.adopt(tx, operation, ran.claim, started_at, now)
+    if answer.proceed and finished_at and operation.claim in (None, ran.claim):
+        store.change(tx, order_id, finished_at=finished_at)
+    return answer
+
+
+def _awaits_result(operation: Operation, agent: HostAgent) -> bool:
+    return operation.agent_id == agent.id and operation.result is None and bool(MOVES[Status(operation.status)])
+
+
+def _rebuild(
+    tx: Tx, caller: HostAgent, order_id: str, record: dict[str, Any], started_at: int, now: datetime
+) -> Operation:
+    if (agent := agents.find(tx, caller.id)) is None:
+        raise NotFound(f"There is no agent '{caller.id}'.")
+    kind = str(record.get("kind"))
+    if (
+        kind not in KINDS
+        or not _ID.fullmatch(order_id)
+        or (record.get("id"), record.get("agent_id")) != (order_id, agent.id)
+    ):
+        raise ValidationFailed("record: it is no order of this agent with this ID.", field="record")
+    built = order.build(order_kind.find(kind).name, agent, _draft(kind, record), agent.id, now, now)
+    return replace(built, id=order_id, created_at=started_at)
+
+
+def _draft(kind: str, record: dict[str, Any]) -> Draft:
+    try:
+        storable = b"\\u0000" not in msgspec.json.encode(record)
+        spec = order_kind.find(kind).read_record(record)
+    except (msgspec.ValidationError, UnicodeError) as error:
+        raise ValidationFailed(f"record: {error}", field="record") from None
+    target = _TARGET.fullmatch(str(record.get("target", "agent")))
+    script_id, timeout = str(record.get("script_id") or ""), spec.get("timeout_seconds")
+    if not storable or target is None or len(script_id) > 128 or timeout not in range(1, MAX_TIMEOUT + 1):
+        raise ValidationFailed("record: its target, script, time limit or a text in it is invalid.", field="record")
+    return Draft(target=target[0], vmid=int(target[1]) if target[1] else None, spec=spec, script_id=script_id or None)
+
+
+def _instant(field: str, text: str, now: datetime) -> int:
+    try:
+        return micros(min(parse_stamp(text), now))
+    except ValidationFailed as error:
+        raise ValidationFailed(f"{field}: {error.message}", field=field) from None

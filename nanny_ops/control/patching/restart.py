@@ -1,0 +1,38 @@
+"""Orders to restart a service."""
+
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.restart import RestartRequest, unit_problem
+
+
+class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
+    """Restarts one service on a host or in a guest."""
+
+    name = "restart"
+    noun = "restart"
+    request = RestartRequest
+    lifetime = timedelta(hours=1)
+    uncancellable = "The service is already being restarted."
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: RestartRequest, now: datetime) -> Draft:
+        """Check the unit, the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
+        del person
+        if problem := unit_problem(request.unit):
+            raise ValidationFailed(problem, field="unit")
+        if self.name not in agent.features:
+            raise Conflict(f"The agent on {agent.hostname} cannot restart services; update it.")
+        target = order_target.find(tx, agent, request.vmid)
+        policy.require_allowed(tx, agent, self.name, target.vmid, now)
+        spec = {"unit": request.unit, "timeout_seconds": request.timeout_seconds}
+        return Draft(target=target.name, vmid=target.vmid, spec=spec)
+
+
+KIND = RestartKind()

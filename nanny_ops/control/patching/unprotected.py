@@ -1,0 +1,40 @@
+"""Patches that ran without the protection that was asked for: they succeed, and every summary says so."""
+
+from collections.abc import Sequence
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching.store import unprotected_store as store
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch import ResultMetadata
+
+WORDS = "Patched without a snapshot or backup"
+
+
+def cause_in(operation: Operation, metadata: ResultMetadata, outcome: Outcome) -> str:
+    """Return why a result's patch had no protection; empty if it had one, asked for none, or changed nothing."""
+    spec, shield = operation.request, metadata.report and metadata.report.protection
+    if spec["mode"] != "apply" or spec.get("protect", "none") == "none" or (shield and shield.kind != "none"):
+        return ""
+    if not (metadata.package_list or outcome in {Outcome.OK, Outcome.PARTIAL}):
+        return ""
+    return (shield and shield.why_not) or "Its agent has reported none."
+
+
+def cause_of(operation: Operation) -> str:
+    """Return the cause that was stored with an order's result."""
+    cause: str = (operation.result or {}).get("unprotected", "")
+    return cause
+
+
+def of_parent(tx: Tx, parent_id: str) -> list[Operation]:
+    """Return such patches of a batch or rollout, one for each target."""
+    found = store.of_parents(tx, [parent_id])[parent_id]
+    return list({(order.agent_id, order.target): order for order in found}.values())
+
+
+def sentence(found: Sequence[Operation]) -> str:
+    """Return a sentence that names the targets of such patches, after a space; empty if there are none."""
+    names = join_names(order.request.get("name") or order.target for order in found)
+    return f" {WORDS}: {names}." if found else ""

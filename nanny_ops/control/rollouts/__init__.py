@@ -1,0 +1,1 @@
+"""Rollouts, which patch many targets ring by ring."""

@@ -1,0 +1,189 @@
+"""What a rollout is expected to do to each target, and when it is expected to end."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from heapq import heappop, heappush
+from typing import Literal
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import own_machine
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.patching import estimate, hold
+from nanny_ops.control.patching.availability import Availability
+from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.store import hold_store as package_exception
+from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.rollouts.store import rollout_plan_store as store
+from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
+from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
+
+#: Packages that usually require a reboot; a container has no kernel of its own.
+KERNELS = ("linux-image-*", "proxmox-kernel-*", "pve-kernel-*", "kernel", "kernel-core", "kernel-default", "linux")
+CORE = ("libc6", "glibc", "musl", "systemd", "dbus")
+Entry = tuple[Target, PlannedTarget]
+#: Names of packages that are still worth a filter in the query.
+FEW_PACKAGES = 20
+
+
+class Planner:
+    """Plans the targets of one rollout; it reads a cluster at a time, so ask for targets in the order of scopes."""
+
+    def __init__(self, tx: Tx, team_id: str, terms: RolloutTerms, now: datetime) -> None:
+        """Read the team-wide data."""
+        self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
+        self.fleet = Availability(tx, team_id, terms.service_tags, now)
+        self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
+        self._exceptions = package_exception.active(tx, team_id, micros(now))
+        self._wanted: dict[str, bool] = {}
+        self._scope = ""
+        self._pending: dict[str, list[PlannedPackage]] = {}
+        self._seen: dict[str, int] | None = None
+        self._upkeep: dict[tuple[str, str], upkeep.Upkeep] = {}
+
+    def expect(self, machines: Sequence[Candidate], starts: Sequence[datetime]) -> None:
+        """Read what is known of the targets that will be planned; call it before :meth:`plan`."""
+        self._upkeep = upkeep.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
+        work = Work(self._terms.policy, starts, [] if self._terms.reboot == "never" else ["reboot"])
+        self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
+        changes = self._terms.policy.mode == "apply"
+        self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
+
+    def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
+        """Return the row and the plan of a target."""
+        place, policy = machine.place, self._terms.policy
+        self._enter(place[0])
+        known = self._upkeep.get(place) or upkeep.Upkeep(*place, self._team_id)
+        looked_at = known.looked_at or self._last_listed(place[1])
+        packages = self._packages(machine) if looked_at else None
+        reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
+        has_history = place in self._estimates.patches
+        patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.MIN_SECONDS)
+        patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
+        rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
+        outlook = self._forecast.of(machine)
+        obstacle = self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else ""
+        planned = PlannedTarget(
+            target=machine.target,
+            name=machine.name,
+            node=machine.node,
+            services=self.fleet.services(machine),
+            packages=packages,
+            dry_run_at=stamp_micros(looked_at),
+            reboot=reboot,
+            protection=outlook.protection,
+            hashed_gap=outlook.own_gap,
+            protection_gap=self._gap(machine, outlook),
+            warning=" ".join(filter(None, [*outlook.warnings, obstacle, self._own.get(place)])),
+            estimate_seconds=patching + (0 if reboot == "no" else rebooting),
+            estimate_source="history" if has_history else "default",
+        )
+        return Target(
+            "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
+        ), planned
+
+    def _enter(self, scope: str) -> None:
+        if scope != self._scope:
+            self._scope, self._seen = scope, None
+            only = self._terms.policy.only  # a name also matches with an architecture suffix
+            self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
+
+    def _last_listed(self, target: str) -> int | None:
+        if self._seen is None:
+            self._seen = store.last_listed(self._tx, self._team_id, self._scope)
+        return self._seen.get(target)
+
+    def _packages(self, machine: Candidate) -> list[PlannedPackage]:
+        policy, guest = self._terms.policy, machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
+        holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
+        excluded = [*policy.exclude, *(item.name for item in holds)]
+        return [
+            package
+            for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
+            if self._is_wanted(package)
+            and (package.security or not policy.security_only)
+            and not first_match(package.name, excluded)
+        ]
+
+    def _is_wanted(self, package: PlannedPackage) -> bool:
+        if package.name not in self._wanted:
+            only = self._terms.policy.only
+            self._wanted[package.name] = not only or first_match(package.name, only) is not None
+        return self._wanted[package.name]
+
+    def _reboot(
+        self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
+    ) -> Literal["yes", "no", "unknown"]:
+        if self._terms.reboot == "never" or self.fleet.down_reason(machine) == "stopped":
+            return "no"
+        patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
+        if (
+            self._terms.reboot == "always"
+            or required
+            or any(first_match(item.name, patterns) for item in packages or ())
+        ):
+            return "yes"
+        return "unknown" if packages is None else "no"
+
+    def _gap(self, machine: Candidate, outlook: Outlook) -> str:
+        policy = self._terms.policy
+        if policy.mode == "dry-run" or policy.protect != "none":
+            return outlook.gap
+        return "The policy asks for no snapshot or backup." if machine.guest else "A host has no snapshot or backup."
+
+    def _warning(self, machine: Candidate, *, reboots: bool) -> str:
+        found = (reboots and self.fleet.reboot_obstacle(machine)) or self.fleet.service_obstacle(machine)
+        if found and found.kind != "busy":
+            return found.reason
+        in_scope = (other for other in self.fleet.scope(self._scope).machines.values() if other.node == machine.node)
+        if (
+            reboots
+            and machine.guest is None
+            and any(other.guest and not self.fleet.down_reason(other) for other in in_scope)
+        ):
+            return "A reboot stops its guests; 'nanny-ops node patch' migrates them first."
+        if self._terms.policy.probes and machine.agent and DRY_RUN_PROBES not in machine.agent.features:
+            return "Its agent cannot repeat probes after a reboot or the bake time; update it."
+        return ""
+
+
+def estimate_end(
+    rings: Sequence[RingProgress], entries: Sequence[Entry], windows: Iterator[Span], now: datetime, *, serial: bool
+) -> datetime | None:
+    """Simulate the unfinished targets in the windows; None if they do not fit.
+
+    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other.
+    """
+    known: list[Span] = []
+    for number, ring in enumerate(rings):
+        slots = [now] * ring["concurrency"]
+        free: dict[str, datetime] = {}
+        todo = [entry for entry in entries if entry[0].ring == number and entry[0].state in {"pending", "running"}]
+        for target, planned in todo:
+            shared = [*planned.services, *([target.scope] if planned.target == "host" else [])] if serial else []
+            length, slot = timedelta(seconds=planned.estimate_seconds), heappop(slots)
+            # A target that waits for its service leaves its slot to others, so it costs the slot only its own time.
+            slot_end = _fit(slot, length, known, windows)
+            end = _fit(max([slot, *(free.get(name, now) for name in shared)]), length, known, windows)
+            if end is None or slot_end is None:
+                return None
+            heappush(slots, slot_end)
+            free |= dict.fromkeys(shared, end)
+        now = max([*slots, *free.values()]) + timedelta(seconds=ring["bake_seconds"] if todo else 0)
+    return now
+
+
+def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterator[Span]) -> datetime | None:
+    """Return the earliest end of work inside one window; ``known`` keeps the windows that were read."""
+    for span in known:
+        if (end := max(start, span.start) + length) <= span.end:
+            return end
+    for span in windows:
+        known.append(span)
+        if (end := max(start, span.start) + length) <= span.end:
+            return end
+    return None

@@ -1,0 +1,70 @@
+"""The orders that a rollout places for the steps of a target."""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.capability import APPROVED_PLANS, supports
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import options, preview
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.scripts import scripts
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.probe import STATELESS
+from nanny_ops.protocol.reboot import RebootRequest
+from nanny_ops.protocol.rollout import RolloutRequest, TargetStep
+
+
+def draft(
+    tx: Tx, request: RolloutRequest, machine: Candidate, step: TargetStep, user_id: str, now: datetime
+) -> Operation:
+    """Return the order for a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
+    if (agent := machine.agent) is None:
+        raise Conflict(f"No agent runs on its node {machine.node}.")
+    if request.approvers and not supports(agent, APPROVED_PLANS):
+        raise Conflict(f"The agent on {agent.hostname} cannot be limited to an approved plan; replace it.")
+    person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
+    vmid = machine.target.replace(":", "-") if machine.guest else ""
+    spec: dict[str, Any] = {"name": machine.name, "node": machine.node}
+    if step == "reboot":
+        reason, timeout = f"Rollout {request.name}".strip(), request.reboot_timeout_seconds
+        reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
+        draft = order.draft(tx, person, "reboot", agent, reboot, now)
+        spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
+    else:
+        draft = order.draft(
+            tx, person, "patch", agent, PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid), now
+        )
+    if step == "probe":
+        spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
+    draft.request.update(spec)  # a copy of the order for each target slows a large plan
+    return draft
+
+
+def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
+    """Return whether the policy has probes that the target's agent can run without a patch."""
+    capable = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
+    return (
+        capable and request.policy.mode == "apply" and any(probe.kind in STATELESS for probe in request.policy.probes)
+    )
+
+
+def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) -> Operation:
+    """Return a patch that upgrades only the packages of an approved plan, as far as its script can choose."""
+    if packages is None:
+        return child
+    excluded = set(options.excluded(child.request))
+    script = scripts.named(tx, child.script_id or "", [child.team_id]).name
+    chosen = [item["name"] for item in packages if item["old_version"] or script in preview.RPM_MANAGERS]
+    names = [name for name in chosen if not first_match(name, excluded)]
+    if not names:  # an empty list would mean all; a dry run still reports whether a reboot is required
+        return replace(child, request=child.request | {"mode": "dry-run", "protect": "none"})
+    if len(names) > preview.MAX_PACKAGES or script in preview.FULL_UPGRADE_MANAGERS:
+        return child
+    return replace(child, request=child.request | {"only": names})

@@ -1,0 +1,206 @@
+"""The plan of a rollout: its targets by ring with their expected changes, and the hash that approvals bind to."""
+
+import hashlib
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, fields
+from datetime import datetime
+
+import msgspec
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import own_machine, selection, selection_warning
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders.store.order_store import NEVER
+from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import options
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts import ring as rollout_ring
+from nanny_ops.control.rollouts import window as rollout_window
+from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
+from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, stamp
+from nanny_ops.protocol.patch_batch import Skipped
+from nanny_ops.protocol.rollout import (
+    FINAL_STATES,
+    MAX_TARGETS,
+    PlannedRing,
+    PlannedTarget,
+    RolloutPlan,
+    RolloutRequest,
+    RolloutTerms,
+)
+
+#: Windows that are searched for the estimated end, and digits that identify a hash.
+WINDOWS, SHORT_HASH = 60, 12
+
+
+@dataclass(frozen=True)
+class Plan:
+    """Rings, their targets in order, and the targets that were left out."""
+
+    request: RolloutRequest
+    rings: list[RingProgress]
+    entries: list[Entry]
+    skipped: list[Skipped]
+
+    def digest(self) -> str:
+        """Return the hash of everything that an approver agrees to."""
+        terms = [getattr(self.request, field.name) for field in fields(RolloutTerms)]
+        targets = [
+            (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.gap_in_hash())
+            for row, plan in self.entries
+        ]
+        content = [terms, self.request.window, self.request.until, targets]
+        return hashlib.sha256(msgspec.json.encode(content, order="sorted")).hexdigest()
+
+
+def is_hash(given: str, digest: str) -> bool:
+    """Return whether a text is a hash or a long enough prefix of it."""
+    return len(given) >= SHORT_HASH and digest.startswith(given.lower())
+
+
+def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
+    """Check terms regardless of their targets. Raises ValidationFailed, and NotFound for a script."""
+    try:
+        storable = b"\\u0000" not in msgspec.json.encode([getattr(terms, field.name) for field in fields(RolloutTerms)])
+    except UnicodeError:
+        storable = False
+    if not storable:
+        raise ValidationFailed("A text has a NUL character or is not valid Unicode; remove it.")
+    if not terms.all and selection.is_empty(terms.select):
+        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
+    if terms.policy.expires_at:
+        raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
+    if terms.policy.mode == "dry-run" and terms.reboot != "never":
+        raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
+    patch.check_arguments(terms.policy)
+    options.check(tx, terms.policy, "lxc:0", team_id)
+    if terms.policy.script_id:
+        scripts.named(tx, terms.policy.script_id, [team_id])
+    rollout_ring.check(terms.rings)
+
+
+def make(
+    tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Callable[[Place], bool] | None = None
+) -> Plan:
+    """Plan a rollout, optionally for some of its targets only; nothing is written. Raises as :func:`check`."""
+    with tx.together():  # nothing is written, but each row is read only once
+        return _make(tx, team_id, request, now, only)
+
+
+def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Callable[[Place], bool] | None) -> Plan:
+    check(tx, team_id, request)
+    chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
+    wanted = [target for target in chosen.targets if only is None or only(target.place)]
+    if len(wanted) > MAX_TARGETS:
+        message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
+        raise ValidationFailed(f"select: {message}.", field="select")
+    targets, refused = _accepted(tx, team_id, request, wanted, now)
+    skipped = [*refused, *chosen.skipped]
+    if not targets:
+        reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
+        reason = " ".join([*selection_warning.find(tx, team_id, request.select, request.exclude), reason])
+        raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
+    # A canary that is up to date drops out of a selection by updates, and that is not an error.
+    own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
+    rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates, own=own)
+    ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
+    planner = Planner(tx, team_id, request, now)
+    planner.expect(targets, _starts(tx, team_id, request, now))
+    by_scope = sorted(ordered, key=lambda item: item[1][1].place)
+    entries = [planner.plan(target, ring, position) for position, (ring, target) in by_scope]
+    return Plan(request, [ring for ring, _ in rings], sorted(entries, key=lambda entry: entry[0].position), skipped)
+
+
+def save(tx: Tx, progress: Progress, plan: Plan) -> None:
+    """Store a plan for a rollout."""
+    progress.rings, progress.plan_hash = plan.rings, plan.digest()
+    entries = [(row, msgspec.to_builtins(planned)) for row, planned in plan.entries]
+    store.put_plan(tx, progress.operation_id, entries, msgspec.to_builtins(plan.skipped))
+
+
+def load(tx: Tx, progress: Progress, request: RolloutRequest) -> Plan:
+    """Return the stored plan of a rollout."""
+    planned, skipped = store.get_plan(tx, progress.operation_id)
+    entries = [(row, msgspec.convert(plan, PlannedTarget)) for row, plan in planned]
+    return Plan(request, progress.rings, entries, [Skipped(**item) for item in skipped])
+
+
+def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *, reselect: bool) -> Plan:
+    """Plan again: everything with ``reselect``, else the targets that have not been patched."""
+    if reselect:
+        with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
+            return make(tx, progress.team_id, request, now)
+    plan, planner = load(tx, progress, request), Planner(tx, progress.team_id, request, now)
+    rows = [row for row, _ in plan.entries if (row.state, row.step) == ("pending", "patch")]
+    todo = [(row, machine) for row in rows if (machine := planner.fleet.find(row.place))]
+    planner.expect(
+        [machine for _, machine in todo],
+        [max(span.start, now) for span in rollout_window.upcoming(tx, progress, now, 1)],
+    )
+    for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
+        plan.entries[row.position] = (row, planner.plan(machine, row.ring, row.position)[1])
+    return plan
+
+
+def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
+    """Return a plan as the API shows it."""
+    serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
+    continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
+    end = estimate_end(
+        plan.rings, plan.entries, rollout_window.upcoming(tx, progress, now, WINDOWS), start, serial=serial
+    )
+    rings = [
+        PlannedRing(
+            name=ring["name"],
+            concurrency=ring["concurrency"],
+            bake_seconds=ring["bake_seconds"],
+            error_budget=ring["error_budget"],
+            accept=ring["accept"],
+            targets=[planned for row, planned in plan.entries if row.ring == number],
+        )
+        for number, ring in enumerate(plan.rings)
+    ]
+    return RolloutPlan(
+        hash=progress.plan_hash or plan.digest(),
+        request=plan.request,
+        rings=rings,
+        skipped=plan.skipped,
+        estimate_seconds=int(((continuous_end or now) - now).total_seconds()),
+        estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
+        unmatched=[]
+        if progress.state in FINAL_STATES
+        else selection_warning.find(tx, progress.team_id, plan.request.select, plan.request.exclude),
+    )
+
+
+def _starts(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> list[datetime]:
+    """Return when a rollout will begin; nothing if its window does not open again."""
+    if not request.window:
+        return [now]
+    spans = window.current_and_next(tx, window.WINDOWS.get(tx, [team_id], request.window).id, now)
+    return [max(span.start, now) for span in spans if span][:1]
+
+
+def _accepted(
+    tx: Tx, team_id: str, request: RolloutRequest, targets: Sequence[Candidate], now: datetime
+) -> tuple[list[Candidate], list[Skipped]]:
+    """Return the targets for which an order could be placed now, and the others with the reason."""
+    accepted, refused = [], []
+    selection.read_ahead(tx, team_id, targets)
+    for target in targets:
+        try:
+            rollout_order.draft(tx, request, target, "patch", "", now)
+            accepted.append(target)
+        except NoScriptForTarget as error:
+            refused.append(selection.skipped(target, "no_script", error.message))
+        except (Conflict, ValidationFailed) as error:
+            refused.append(selection.skipped(target, "refused", error.message))
+    return accepted, refused

@@ -1,0 +1,105 @@
+"""Rings: which targets each one takes, and when it has failed."""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from math import ceil
+
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.patching.availability import DOWN
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.rollouts.store.rollout_store import RingProgress
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.rollout import Ring
+
+ACCEPTABLE = sorted(outcome.value for outcome in set(Outcome) - DOWN)
+OWN_RING = "control plane"
+
+
+def check(rings: Sequence[Ring]) -> None:
+    """Raise ValidationFailed for invalid rings."""
+    reached = 0
+    for number, ring in enumerate(rings):
+        field = f"rings.{number}"
+        if reached == 100:
+            raise ValidationFailed(f"{field}: the ring before takes all targets; give it a percentage.", field=field)
+        if ring.name and ring.name in {earlier.name for earlier in rings[:number]}:
+            raise ValidationFailed(f"{field}: two rings are named '{ring.name}'; rename one.", field=field)
+        if invalid := sorted(set(ring.accept).difference(ACCEPTABLE)):
+            message = f"'{invalid[0]}' cannot count as success; name an outcome such as partial or blocked"
+            raise ValidationFailed(f"{field}.accept: {message}.", field=field)
+        if ring.percent is not None and ring.percent <= reached:
+            message = f"percentages include the earlier rings, as in 10, 50, 100; write more than {reached}"
+            raise ValidationFailed(f"{field}.percent: {message}.", field=field)
+        if not (ring.names or ring.tags):
+            reached = ring.percent or 100
+
+
+def divide(
+    rings: Sequence[Ring], targets: Sequence[Candidate], *, strict: bool = True, own: Collection[Place] = ()
+) -> list[tuple[RingProgress, list[Candidate]]]:
+    """Return the rings that have targets. With ``strict``, raises ValidationFailed if the canary ring has none.
+
+    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has.
+    """
+    own_targets, others = ([item for item in targets if (item.place in own) is mine] for mine in (True, False))
+    if own_targets and any(_matches(rings[0] if rings else Ring(), target) for target in others):
+        found = divide(rings, others, strict=strict)
+        ring = Ring(name=OWN_RING, concurrency=1, accept=rings[-1].accept if rings else [])
+        return [*found, (_progress(ring, len(own_targets)), own_targets)]
+    # Not by node: a migration must not move a guest to another ring.
+    left = sorted(
+        targets, key=lambda item: (not item.guest, item.guest.vmid if item.guest else 0, item.name, item.place)
+    )
+    last = (
+        replace(rings[-1], name="rest", names=[], tags=[], percent=None, bake_seconds=0) if rings else Ring(name="all")
+    )
+    found = []
+    for number, ring in enumerate([*rings, last]):
+        taken = [target for target in left if _matches(ring, target)]
+        if strict and number == 0 and not taken:
+            message = f"no selected target that runs matches {', '.join(ring.names + ring.tags)}; name another canary"
+            raise ValidationFailed(f"rings.0: {message}.", field="rings.0")
+        if ring.percent is not None:
+            del taken[max(0, ceil(len(targets) * ring.percent / 100) - (len(targets) - len(left))) :]
+        if places := {target.place for target in taken}:
+            found.append((_progress(ring, len(taken)), taken))
+            left = [target for target in left if target.place not in places]
+    return found
+
+
+def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -> str:
+    """Return why a ring halts its rollout; empty if it does not."""
+    if ring["skipped"]:
+        return ""
+    if counts["failed"] > max(ring["error_budget"], ring["accepted_failed"]):
+        failed = f"{counts['failed']} of {counts.total()} targets failed"
+        return f"{failed} in ring {ring['name']}, whose error budget is {ring['error_budget']}."
+    proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
+    if proved_nothing and not is_last and counts.total() > ring["accepted_failed"] + ring["accepted_missed"]:
+        return f"No target of ring {ring['name']} has succeeded."
+    return ""
+
+
+def _matches(ring: Ring, target: Candidate) -> bool:
+    if not (ring.names or ring.tags):
+        return True
+    by_name = any(fnmatchcase(target.name.lower(), pattern.lower()) for pattern in ring.names)
+    return by_name or any(tag.lower() in target.tags for tag in ring.tags)
+
+
+def _progress(ring: Ring, size: int) -> RingProgress:
+    return RingProgress(
+        name=ring.name or ",".join(ring.tags + ring.names)[:64] or f"{ring.percent or 100}%",
+        concurrency=ring.concurrency,
+        bake_seconds=ring.bake_seconds,
+        error_budget=max(ring.max_failures, size * ring.max_failure_percent // 100),
+        accept=list(ring.accept),
+        started=False,
+        baked=False,
+        skipped=False,
+        accepted_failed=0,
+        accepted_missed=0,
+    )

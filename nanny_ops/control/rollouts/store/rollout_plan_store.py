@@ -1,0 +1,44 @@
+"""The pending packages of a team's targets, for plans."""
+
+from collections.abc import Collection
+
+from sqlalchemy import ColumnElement, func, or_, select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, packages
+from nanny_ops.control.fleet.store.patch_status_store import target_key
+from nanny_ops.control.patching.store.package_store import LEFT_BY_MANAGER
+from nanny_ops.protocol.rollout import PlannedPackage
+
+
+def pending(tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = ()) -> dict[str, list[PlannedPackage]]:
+    """Return the packages that a patch would install, for a scope by target, as in ``Upkeep``.
+
+    With ``prefixes``, only packages whose name begins with one of them; SQLite ignores their case.
+    """
+    names = ("agent_id", "target", "name", "installed", "candidate", "security")
+    query = select(*(packages.c[name] for name in names)).where(_is_pending(team_id, scope))
+    query = query.where(packages.c.left_because.not_in(LEFT_BY_MANAGER))
+    if prefixes:
+        query = query.where(or_(*(packages.c.name.startswith(prefix, autoescape=True) for prefix in prefixes)))
+    found: dict[str, list[PlannedPackage]] = {}
+    shared: dict[tuple[str, str, str, bool], PlannedPackage] = {}  # most targets have the same updates
+    for agent_id, target, name, old, new, security in tx.connection.execute(query).all():
+        if (change := (name, old, new, security)) not in shared:
+            shared[change] = PlannedPackage(name=name, old_version=old, version=new, security=security)
+        found.setdefault(target_key(agent_id, target), []).append(shared[change])
+    return found
+
+
+def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, int]:
+    """Return when a dry run last listed a pending package of each target of a scope."""
+    newest = func.max(packages.c.seen_at)
+    query = select(packages.c.agent_id, packages.c.target, newest).where(_is_pending(team_id, scope))
+    rows = tx.connection.execute(query.group_by(packages.c.agent_id, packages.c.target).order_by(newest))
+    return {target_key(agent_id, target): at for agent_id, target, at in rows}
+
+
+def _is_pending(team_id: str, scope: str) -> ColumnElement[bool]:
+    members = select(agents.c.id).where(func.coalesce(agents.c.cluster_pk, agents.c.id) == scope)
+    members = members.where(agents.c.team_id == team_id, agents.c.status != "revoked")
+    return packages.c.agent_id.in_(members) & (packages.c.installed != packages.c.candidate)

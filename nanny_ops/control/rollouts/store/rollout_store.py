@@ -1,0 +1,222 @@
+"""The progress of rollouts and of their targets."""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, fields
+from itertools import starmap
+from typing import Any, TypedDict
+
+from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, update
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
+from nanny_ops.control.db.transaction import has_prefix, total_of
+from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
+
+
+class RingProgress(TypedDict):
+    """A ring as planned, and what has happened to it."""
+
+    name: str
+    concurrency: int
+    bake_seconds: int
+    error_budget: int
+    accept: list[str]
+    started: bool
+    baked: bool
+    skipped: bool
+    #: Numbers of failed and of missed targets that a user has accepted by resuming.
+    accepted_failed: int
+    accepted_missed: int
+
+
+@dataclass
+class Progress:
+    """A rollout's state beside its order. ``window_end`` is that of the last window in which it has worked."""
+
+    operation_id: str
+    team_id: str
+    name: str
+    schedule_id: str
+    window_id: str
+    state: RolloutState
+    ring: int = 0
+    rings: list[RingProgress] = field(default_factory=list)
+    plan_hash: str = ""
+    approvals: list[dict[str, str]] = field(default_factory=list)
+    approval_expires_at: int | None = None
+    until: int | None = None
+    window_end: int | None = None
+    bake_until: int | None = None
+
+
+@dataclass
+class Target:
+    """A target of a rollout; ``scope`` and ``target`` as in ``Upkeep``, ``orders`` has the last order of each step."""
+
+    operation_id: str
+    position: int
+    team_id: str
+    ring: int
+    scope: str
+    target: str
+    name: str
+    node: str
+    patch_seconds: int
+    reboot_seconds: int
+    state: TargetState = "pending"
+    step: TargetStep = "patch"
+    outcome: str | None = None
+    reason: str = ""
+    orders: dict[str, str] = field(default_factory=dict)
+    waiting_since: int | None = None
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """Return scope and target."""
+        return self.scope, self.target
+
+
+#: Built once, since every step uses them.
+ROLLOUTS = select(*(rollouts.c[column.name] for column in fields(Progress)))
+TARGETS = select(*(rollout_targets.c[column.name] for column in fields(Target)))
+IS_OPEN = rollouts.c.state.not_in(FINAL_STATES)
+_IS_ROLLOUT = rollouts.c.operation_id == bindparam("rollout")
+_IN_ROLLOUT = rollout_targets.c.operation_id == bindparam("rollout")
+_GET, _SAVE = ROLLOUTS.where(_IS_ROLLOUT), update(rollouts).where(_IS_ROLLOUT)
+_SAVE_TARGET = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.position == bindparam("number"))
+_IN_STATE = TARGETS.where(
+    _IN_ROLLOUT, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
+).order_by(rollout_targets.c.position)
+_COUNTS = (
+    select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_IN_ROLLOUT).group_by("state", "ring")
+)
+_MUTABLE_COLUMNS = ("ring", "node", "state", "step", "outcome", "reason", "orders", "waiting_since")
+
+
+def add(tx: Tx, progress: Progress) -> None:
+    """Write a new rollout."""
+    tx.connection.execute(insert(rollouts), {**vars(progress), "skipped": []})
+
+
+def get(tx: Tx, rollout_id: str) -> Progress:
+    """Return the progress of an order of the kind rollout."""
+    return Progress(*tx.connection.execute(_GET, {"rollout": rollout_id}).one())
+
+
+def save(tx: Tx, progress: Progress) -> None:
+    """Write the progress of a rollout whose order is locked."""
+    tx.connection.execute(_SAVE, {**vars(progress), "rollout": progress.operation_id})
+
+
+def open_of_schedule(tx: Tx, schedule_id: str) -> Progress | None:
+    """Return the unfinished rollout of a schedule."""
+    row = tx.connection.execute(ROLLOUTS.where(rollouts.c.schedule_id == schedule_id, IS_OPEN)).first()
+    return None if row is None else Progress(*row)
+
+
+def open_of_teams(tx: Tx, teams: Collection[str]) -> list[Progress]:
+    """Return the unfinished rollouts of some teams."""
+    return list(starmap(Progress, tx.connection.execute(ROLLOUTS.where(rollouts.c.team_id.in_(teams), IS_OPEN))))
+
+
+def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str) -> tuple[list[Progress], int]:
+    """Return a page, newest first, and the total; filters are columns, or ``id`` with the beginning of an ID."""
+    chosen: ColumnElement[bool] = rollouts.c.team_id.in_(teams)
+    for name, value in filters.items():
+        if value:
+            chosen &= (
+                has_prefix(rollouts.c.operation_id, "rollout", value) if name == "id" else rollouts.c[name] == value
+            )
+    newest = ROLLOUTS.join(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
+    found = list(starmap(Progress, tx.connection.execute(newest.limit(limit).offset(offset))))
+    return found, total_of(tx, rollouts, chosen, len(found), limit, offset)
+
+
+def put_plan(
+    tx: Tx, rollout_id: str, planned: Sequence[tuple[Target, dict[str, Any]]], skipped: list[dict[str, Any]]
+) -> None:
+    """Replace a rollout's targets, each given with its plan, and the list of those that were left out."""
+    tx.connection.execute(_SAVE, {"rollout": rollout_id, "skipped": skipped})
+    tx.connection.execute(delete(rollout_targets).where(_IN_ROLLOUT), {"rollout": rollout_id})
+    rows = [{**vars(target), "operation_id": rollout_id, "plan": plan} for target, plan in planned]
+    tx.connection.execute(insert(rollout_targets), rows)
+
+
+def get_plan(tx: Tx, rollout_id: str) -> tuple[list[tuple[Target, dict[str, Any]]], list[dict[str, Any]]]:
+    """Return what :func:`put_plan` wrote, with the current state of the targets."""
+    query = TARGETS.add_columns(rollout_targets.c.plan).where(_IN_ROLLOUT).order_by(rollout_targets.c.position)
+    planned = [(Target(*row[:-1]), row.plan) for row in tx.connection.execute(query, {"rollout": rollout_id})]
+    return planned, tx.connection.execute(
+        select(rollouts.c.skipped).where(_IS_ROLLOUT), {"rollout": rollout_id}
+    ).scalar_one()
+
+
+def plan_of(tx: Tx, target: Target) -> dict[str, Any]:
+    """Return the plan of one target."""
+    query = select(rollout_targets.c.plan).where(_IN_ROLLOUT, rollout_targets.c.position == target.position)
+    plan: dict[str, Any] = tx.connection.execute(query, {"rollout": target.operation_id}).scalar_one()
+    return plan
+
+
+def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
+    """Return the targets of the current ring that have a state, in order."""
+    values = {"rollout": progress.operation_id, "ring": progress.ring, "state": state}
+    return list(starmap(Target, tx.connection.execute(_IN_STATE, values).all()))
+
+
+def save_target(tx: Tx, target: Target) -> None:
+    """Write the state of a target."""
+    values = {name: getattr(target, name) for name in _MUTABLE_COLUMNS}
+    tx.connection.execute(_SAVE_TARGET, {**values, "rollout": target.operation_id, "number": target.position})
+
+
+def change_pending(tx: Tx, rollout_id: str, last_ring: int, **values: Any) -> None:
+    """Change all pending targets up to a ring."""
+    pending = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.state == "pending")
+    tx.connection.execute(pending.where(rollout_targets.c.ring <= last_ring).values(values), {"rollout": rollout_id})
+
+
+def skip_pending(tx: Tx, rollout_id: str, last_ring: int, reason: str) -> None:
+    """Skip all pending targets up to a ring; the reason of each names its last step."""
+    patched = {"reboot": f"Patched, but not rebooted. {reason}", "probe": f"Patched, but not verified. {reason}"}
+    change_pending(
+        tx, rollout_id, last_ring, state="skipped", reason=case(patched, value=rollout_targets.c.step, else_=reason)
+    )
+
+
+def target_page(
+    tx: Tx, rollout_id: str, limit: int, offset: int, state: str = "", ring: int | None = None
+) -> tuple[list[Target], int]:
+    """Return a page of a rollout's targets in order, and the total."""
+    chosen = rollout_targets.c.operation_id == rollout_id
+    if state:
+        chosen &= rollout_targets.c.state == state
+    if ring is not None:
+        chosen &= rollout_targets.c.ring == ring
+    query = TARGETS.where(chosen).order_by(rollout_targets.c.position).limit(limit).offset(offset)
+    found = list(starmap(Target, tx.connection.execute(query)))
+    return found, total_of(tx, rollout_targets, chosen, len(found), limit, offset)
+
+
+def counts(tx: Tx, rollout_id: str) -> dict[int, Counter[str]]:
+    """Return the number of targets by ring and state."""
+    found: dict[int, Counter[str]] = defaultdict(Counter)
+    for state, ring, number in tx.connection.execute(_COUNTS, {"rollout": rollout_id}):
+        found[ring][state] = number
+    return found
+
+
+def is_busy(tx: Tx, scope: str) -> bool:
+    """Return whether a rollout has an open order in a cluster."""
+    running = TARGETS.where(rollout_targets.c.state == "running", rollout_targets.c.scope == scope)
+    return tx.connection.execute(running.limit(1)).first() is not None
+
+
+def has_unseen_failure(tx: Tx, progress: Progress) -> bool:
+    """Return whether an order has failed since the rollout's last step."""
+    ids = [target.orders[target.step] for target in in_state(tx, progress, "running")]
+    return (
+        "failed" in tx.connection.execute(select(operations.c.status).where(operations.c.id.in_(ids))).scalars().all()
+    )

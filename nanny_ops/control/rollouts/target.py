@@ -1,0 +1,241 @@
+"""The steps of a rollout's target: patch, reboot by the rule, and a probe after a reboot or the bake time."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import estimate, kernel
+from nanny_ops.control.patching.availability import Availability, Obstacle
+from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+
+#: The reason of an order that its rollout has withdrawn before it started.
+WITHDRAWN = "Withdrawn by its rollout before it began."
+#: Services need time to start: a probe that fails this soon after a reboot is repeated afterwards.
+STARTUP = timedelta(minutes=2)
+GONE = "It is gone, or no longer in the team."
+
+
+def update(run: Run, target: Target, **values: Any) -> None:
+    """Change a target, and write it if anything differs."""
+    if any(getattr(target, name) != value for name, value in values.items()):
+        vars(target).update(values)
+        store.save_target(run.tx, target)
+
+
+def needs(target: Target) -> timedelta:
+    """Return the time that a target's next step needs; a patch includes the reboot that it may require."""
+    seconds = {
+        "patch": target.patch_seconds + target.reboot_seconds,
+        "reboot": target.reboot_seconds,
+        "probe": min(target.patch_seconds, estimate.DEFAULT_PATCH["dry-run"]),
+    }
+    return timedelta(seconds=seconds[target.step])
+
+
+def collect(run: Run) -> list[tuple[Target, Operation]]:
+    """Collect the results of ended orders; return the targets whose orders are open."""
+    apply_late_results(run)
+    running = store.in_state(run.tx, run.progress, "running")
+    children = orders.get_many(run.tx, [target.orders[target.step] for target in running])
+    still_open = []
+    for target in running:
+        child = children.get(target.orders[target.step])
+        if child is None or child.team_id != target.team_id:
+            update(run, target, state="failed", outcome=Outcome.UNKNOWN.value, reason=GONE)
+        elif child.status in OPEN:
+            still_open.append((target, child))
+        else:
+            update(run, target, **{"waiting_since": None} | _after(run, target, child))
+    return still_open
+
+
+def apply_late_results(run: Run) -> None:
+    """Correct the ring's targets that failed for lack of a result which has arrived since."""
+    for target in store.in_state(run.tx, run.progress, "failed"):
+        if target.outcome in {Outcome.EXPIRED, Outcome.UNKNOWN}:
+            child = orders.find(run.tx, target.orders[target.step])
+            if child is not None and child.team_id == target.team_id and child.result is not None:
+                update(run, target, **_after(run, target, child))
+
+
+def withdraw(run: Run, target: Target, order_id: str) -> None:
+    """Withdraw a target's order unless it has started."""
+    child = orders.get(run.tx, order_id, None, [target.team_id])  # locked: its agent may be asking to begin
+    if child is not None and child.status in {Status.PENDING, Status.DELIVERED}:
+        operations.cancel(run.tx, child, WITHDRAWN, run.now)
+        update(run, target, state="pending", reason="", waiting_since=None)
+
+
+def verify(run: Run, fleet: Availability, target: Target) -> bool:
+    """Check that a target still runs, which needs no window; return whether its probes are to be ordered now."""
+    machine = fleet.find(target.place)
+    if machine is None:
+        update(run, target, state="failed", outcome=Outcome.TARGET_LOST.value, reason=GONE)
+        return False
+    down, rebooted_at = fleet.down_reason(machine), _rebooted_at(run, target)
+    heard_at = fleet.scope(target.scope).heard_at.get(target.target.removeprefix("host:"))
+    booted, problem = _kernel(run, target, machine)
+    if down == "stopped" and run.request.policy.start_stopped and not rebooted_at:
+        update(run, target, state="succeeded", reason="")
+    elif down:
+        _wait(run, target, Obstacle("fault", f"It is {down} after its patch."))
+    elif heard_at is not None and heard_at < rebooted_at:
+        _wait(run, target, Obstacle("fault", "The node has not reported its guests since the reboot."))
+    elif booted == "unknown":
+        _wait(run, target, Obstacle("fault", problem))
+    elif booted == "failed":
+        update(run, target, state="failed", outcome=Outcome.PARTIAL.value, reason=problem)
+    elif not rollout_order.can_probe(run.request, machine):
+        update(run, target, state="succeeded", reason="")
+    else:
+        return "probe" not in target.orders or micros(run.now - STARTUP) >= rebooted_at
+    return False
+
+
+def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> None:
+    """Place the order for a target's next step, which may begin until ``latest``, or record why not."""
+    machine = fleet.find(target.place)
+    if machine is None:
+        update(run, target, state="skipped", reason=GONE)
+    elif fleet.down_reason(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
+        update(run, target, state="skipped", reason="It is stopped.")
+    elif locked := rollout_lock.find(run, target, machine):
+        update(run, target, **_await_lock(run, target, locked))
+    elif obstacle := _obstacle(run, fleet, target, machine):
+        _wait(run, target, obstacle)
+    else:
+        try:
+            _place(run, target, machine, latest)
+        except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
+            update(run, target, **not_started(target, Outcome.REFUSED, error.message))
+        else:
+            fleet.reserve(target.place, target.step)
+
+
+def not_started(target: Target, outcome: Outcome, reason: str) -> dict[str, Any]:
+    """Return the end of a target whose step cannot start; one that cannot be verified after its patch has failed."""
+    if target.step == "probe":
+        return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": reason}
+    done = "Patched, but not rebooted. " if target.step == "reboot" else ""
+    return {"state": "missed", "outcome": outcome.value, "reason": done + reason}
+
+
+def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate) -> Obstacle | None:
+    changes = run.request.policy.mode == "apply" and target.step != "probe"
+    if changes and (found := fleet.obstacle(machine, target.step)):
+        return found
+    if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
+        return Obstacle("fault", f"No agent is online on {machine.node}.")
+    return None
+
+
+def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
+    since = target.waiting_since or micros(run.now)
+    if not rollout_lock.is_overdue(run, reason, since):
+        return {"state": "pending", "reason": reason, "waiting_since": since}
+    advice = "If no task runs, remove the lock with 'pct unlock' or 'qm unlock'."
+    return not_started(target, Outcome.BLOCKED, f"{reason.partition(':')[0]} for too long. {advice}")
+
+
+def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
+    since = (None if rollout_lock.is_waiting(target) else target.waiting_since) or micros(run.now)
+    if obstacle.kind == "busy":
+        update(run, target, reason=obstacle.reason, waiting_since=None)
+    elif obstacle.kind == "permanent" or since <= micros(run.now - timedelta(seconds=run.request.wait_seconds)):
+        update(run, target, **not_started(target, Outcome.BLOCKED, obstacle.reason))
+    else:
+        update(run, target, reason=obstacle.reason, waiting_since=since)
+
+
+def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> None:
+    request = run.request
+    child = rollout_order.draft(run.tx, request, machine, target.step, run.order.created_by, run.now)
+    bound = (request.approvers or request.plan_hash) and request.policy.mode == "apply" and not request.policy.script_id
+    if bound and target.step == "patch":
+        child = rollout_order.restrict(run.tx, child, store.plan_of(run.tx, target)["packages"])
+    # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
+    expires_at = micros(min(latest, run.now + timedelta(seconds=request.wait_seconds)))
+    spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
+    child = replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec)
+    if target.step == "probe":
+        operations.create(run.tx, child)
+    else:
+        child = order.place_step(run.tx, child, "/".join(target.place), run.now)
+    placed = target.orders | {target.step: child.id}
+    since = target.waiting_since if rollout_lock.is_waiting(target) else None  # the order may meet the lock again
+    update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
+
+
+def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
+    """Return the new state of a target whose order has ended."""
+    if child.started_at is None and child.status == Status.CANCELLED:
+        return {"state": "skipped", "outcome": child.outcome, "reason": child.reason}
+    if child.started_at is None and child.status == Status.EXPIRED:
+        cut_short = child.expires_at - child.created_at < run.request.wait_seconds * 1_000_000
+        if cut_short or child.asked_at is not None:  # by the window, or its agent had to wait
+            return {"state": "pending"}
+        return not_started(target, Outcome.EXPIRED, child.reason)
+    if target.step == "probe":
+        return _after_probe(run, target, child)
+    ended = {"outcome": child.outcome, "reason": child.reason}
+    if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
+        locked = rollout_lock.met_by(child)
+        return _await_lock(run, target, locked) if locked else ended | {"state": "failed"}
+    if target.step == "reboot":
+        return {"state": "pending", "step": "probe", "reason": ""}
+    return ended | _after_patch(run, child)
+
+
+def _after_patch(run: Run, child: Operation) -> dict[str, Any]:
+    if run.request.reboot == "never" or child.outcome not in {*GOOD, Outcome.PARTIAL}:
+        return {"state": "succeeded"}
+    report = patches.report_of(run.tx, child.id) or {}
+    required = run.request.reboot == "always" or report.get("reboot_required")
+    if required and run.request.reboot != "always" and (futile := kernel.futile_reason(run.tx, child, report)):
+        return {"state": "missed", "outcome": Outcome.PARTIAL.value, "reason": futile}
+    if required and report.get("found") != "stopped":
+        return {"state": "pending", "step": "reboot", "reason": ""}
+    if required is None:
+        return {"state": "succeeded", "reason": "Not rebooted: the target does not report whether that is required."}
+    return {"state": "succeeded"}
+
+
+def _after_probe(run: Run, target: Target, child: Operation) -> dict[str, Any]:
+    """Evaluate the probes of a dry run; those that failed before the patch are ignored."""
+    results = (patches.report_of(run.tx, child.id) or {}).get("probes", [])
+    earlier = (patches.report_of(run.tx, target.orders["patch"]) or {}).get("probes", [])
+    excused = {probe["name"] for probe in earlier if probe["stage"] == "before" and not probe["healthy"]}
+    failing = [probe for probe in results if not probe["healthy"] and probe["name"] not in excused]
+    if results and not failing:
+        return {"state": "succeeded", "reason": ""}
+    reason = (
+        f"The probe {failing[0]['name']} fails. {failing[0]['reason']}" if failing else f"No probe ran. {child.reason}"
+    )
+    if child.created_at < _rebooted_at(run, target) + STARTUP // timedelta(microseconds=1):
+        return {"state": "pending", "reason": reason.strip()}
+    return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": reason.strip()}
+
+
+def _kernel(run: Run, target: Target, machine: Candidate) -> tuple[str, str]:
+    if machine.guest is not None or machine.agent is None or "reboot" not in target.orders:
+        return "ok", ""
+    return kernel.verify(machine.agent, orders.find(run.tx, target.orders["reboot"]))
+
+
+def _rebooted_at(run: Run, target: Target) -> int:
+    reboot = orders.find(run.tx, target.orders["reboot"]) if "reboot" in target.orders else None
+    return (reboot.finished_at or 0) if reboot else 0

@@ -1,0 +1,143 @@
+"""Rollouts as the API shows them."""
+
+from collections import Counter
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.patching import unprotected
+from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts.state import Run, request_of
+from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store.rollout_store import Progress
+from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.rollout import (
+    FINAL_STATES,
+    PlanApproval,
+    RingState,
+    RingStatus,
+    Rollout,
+    RolloutAction,
+    RolloutPlan,
+    RolloutTarget,
+)
+
+_WORKING: tuple[RolloutAction, ...] = ("pause", "halt", "retry", "skip-ring", "abort")
+#: What each state allows; ``retry`` also needs a failed or missed target.
+ACTIONS: dict[str, tuple[RolloutAction, ...]] = {
+    "awaiting_approval": ("abort",),
+    "waiting": _WORKING,
+    "running": _WORKING,
+    "baking": _WORKING,
+    "paused": ("resume", "halt", "retry", "skip-ring", "abort"),
+    "halted": ("retry", "resume", "skip-ring", "abort"),
+    "completed": ("retry",),
+}
+
+
+def get(tx: Tx, person: Person, rollout_id: str) -> Rollout:
+    """Return a rollout of one of the person's teams. Raises NotFound."""
+    order = orders.get(tx, person, rollout_id, "rollout")
+    return to_response(tx, order, store.get(tx, order.id))
+
+
+def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tuple[list[Rollout], int]:
+    """Return a page, newest first, and the total; filters are id, name, state and schedule_id."""
+    found, total = store.page(tx, person.teams, limit, offset, **filters)
+    known = operations.get_many(tx, [progress.operation_id for progress in found])
+    return [to_response(tx, known[item.operation_id], item) for item in found if item.operation_id in known], total
+
+
+def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
+    """Return the plan of a rollout. Raises NotFound.
+
+    One that awaits approval is recomputed, as on approval, but not stored: reading drops no approval.
+    """
+    run = Run.load(tx, orders.get(tx, person, rollout_id, "rollout"), now)
+    if run.progress.state == "awaiting_approval":
+        return rollout_plan.to_response(tx, replace(run.progress, plan_hash=""), run.current_plan(), now)
+    return rollout_plan.to_response(tx, run.progress, rollout_plan.load(tx, run.progress, run.request), now)
+
+
+def targets(
+    tx: Tx, person: Person, rollout_id: str, limit: int, offset: int, state: str = "", ring: int | None = None
+) -> tuple[list[RolloutTarget], int]:
+    """Return a page of a rollout's targets in order, and the total. Raises NotFound."""
+    order = orders.get(tx, person, rollout_id, "rollout")
+    found, total = store.target_page(tx, order.id, limit, offset, state, ring)
+    causes = {child.id: unprotected.cause_of(child) for child in _unprotected(tx, order)}
+    same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
+    return [
+        RolloutTarget(
+            target="host" if row.target.startswith("host") else row.target,
+            **{key: getattr(row, key) for key in same},
+            unprotected=causes.get(row.orders.get("patch", ""), ""),
+        )
+        for row in found
+    ], total
+
+
+def to_response(tx: Tx, order: Operation, progress: Progress) -> Rollout:
+    """Return a rollout with the progress of its rings."""
+    counts = store.counts(tx, order.id)
+    total = sum(counts.values(), Counter[str]())
+    ended = progress.state in FINAL_STATES
+    can_retry = {"failed", "missed"} & set(total if ended else counts[progress.ring]) and not (
+        ended and progress.schedule_id
+    )
+    rings = [
+        RingStatus(
+            name=ring["name"],
+            state=_ring_state(progress, number),
+            size=counts[number].total(),
+            error_budget=ring["error_budget"],
+            counts=dict(counts[number]),
+        )
+        for number, ring in enumerate(progress.rings)
+    ]
+    return Rollout(
+        id=order.id,
+        team_id=order.team_id,
+        name=progress.name,
+        state=progress.state,
+        status=order.status,
+        outcome=order.outcome,
+        reason=order.reason,
+        request=request_of(order),
+        schedule_id=progress.schedule_id,
+        ring=progress.ring,
+        rings=rings,
+        counts=dict(total),
+        actions=[action for action in ACTIONS.get(progress.state, ()) if action != "retry" or can_retry],
+        plan_hash=progress.plan_hash,
+        approvals=[PlanApproval(**approval) for approval in progress.approvals],
+        approval_expires_at=stamp_micros(progress.approval_expires_at),
+        window_end=None if ended or progress.window_end == NEVER else stamp_micros(progress.window_end),
+        bake_until=stamp_micros(progress.bake_until),
+        created_by=order.created_by,
+        created_at=stamp(from_micros(order.created_at)),
+        started_at=stamp_micros(order.started_at),
+        finished_at=stamp_micros(order.finished_at),
+        unprotected=len(_unprotected(tx, order)),
+    )
+
+
+def _unprotected(tx: Tx, order: Operation) -> list[Operation]:
+    return [] if order.request["policy"].get("protect", "none") == "none" else unprotected.of_parent(tx, order.id)
+
+
+def _ring_state(progress: Progress, number: int) -> RingState:
+    ring = progress.rings[number]
+    if ring["skipped"]:
+        return "skipped"
+    if number < progress.ring or progress.state == "completed":
+        return "passed"
+    if progress.state in FINAL_STATES:
+        return "stopped"
+    if number == progress.ring and progress.state in {"halted", "baking"}:
+        return "halted" if progress.state == "halted" else "baking"
+    return "running" if ring["started"] and progress.state == "running" else "pending"

@@ -1,0 +1,1 @@
+"""Schedules, which start work in each occurrence of a window, and the agents' offline copies of them."""

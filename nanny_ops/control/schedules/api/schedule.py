@@ -1,0 +1,233 @@
+"""Schedules: create, change, pause, skip and run them, and see them as a calendar."""
+
+import base64
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Annotated, Any, ClassVar
+
+from fastapi import Body, Depends, Query, Request, Response
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http import agent_query, state
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.patching import options as patch_option
+from nanny_ops.control.schedules import calendar as schedule_calendar
+from nanny_ops.control.schedules import schedule_service as service
+from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.windows.api import Key, Named
+from nanny_ops.errors import PasswordRequired, Unauthorized
+from nanny_ops.protocol.schedule import (
+    Schedule,
+    ScheduleCalendar,
+    SchedulePause,
+    ScheduleRequest,
+    ScheduleRun,
+    ScheduleRunRequest,
+)
+
+router = Router(prefix="/api/schedules", tags=["schedules"])
+EXAMPLES: dict[str, Any] = {
+    "security updates of web servers": {
+        "value": {
+            "name": "web",
+            "window": "saturday",
+            "select": {"tags": ["web"]},
+            "policy": {"mode": "apply", "security_only": True},
+            "reboot": "if-required",
+        }
+    }
+}
+PAUSE: dict[str, Any] = {"until a day": {"value": {"until": "2031-01-07"}}}
+RUN: dict[str, Any] = {"for an hour": {"value": {"duration_seconds": 3600}}}
+MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such schedule, window, script or team"}}
+REFUSED: dict[int | str, dict[str, Any]] = {
+    **MISSING,
+    403: {"description": "The role does not allow it"},
+    409: {"description": "The name is taken, another schedule overlaps, or the state does not allow it"},
+}
+CHECKED: dict[int | str, dict[str, Any]] = {**REFUSED, 200: {"description": "With dry", "model": Schedule}}
+FEED: dict[int | str, dict[str, Any]] = {
+    **MISSING,
+    200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
+}
+Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
+Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScheduleDefinition(ScheduleRequest):
+    """A schedule; unknown fields are refused, since a misspelt exclusion would patch too much."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Pause(SchedulePause):
+    """A pause; unknown fields are refused, since a misspelt end would pause indefinitely."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+
+Definition = Annotated[ScheduleDefinition, Body(openapi_examples=EXAMPLES)]
+
+
+async def subscriber(request: Request) -> Person:
+    """Return who reads the feed. Calendar programs cannot send a bearer token, so it may be the Basic password."""
+    scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
+    if scheme.lower() == "basic":
+        with suppress(ValueError):
+            request.state.token = base64.b64decode(credentials).partition(b":")[2].decode("ascii")
+    try:
+        return await state.person(request)
+    except Unauthorized:
+        if scheme.lower() == "bearer":
+            raise
+        raise PasswordRequired from None
+
+
+@router.post("", status_code=201, responses=CHECKED)
+async def create_schedule(
+    body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
+) -> Schedule:
+    """Create a schedule, which runs at once if its window is open; needs the role operator."""
+    request, shown, checked = await _check(control, person, "", body)
+    if dry:
+        response.status_code = 200
+        return replace(shown, id="")
+    created = await _write(control, lambda tx, now: service.create(tx, person, request, now, checked))
+    response.headers["Location"] = f"/api/schedules/{created.id}"
+    return replace(created, warnings=shown.warnings)
+
+
+@router.get("")
+async def list_schedules(person: AsPerson, control: Control, paging: Paging, name: Named = "") -> Listed[Schedule]:
+    """List schedules by name."""
+    found, total = await control.database.read(
+        lambda tx: schedule_view.page(tx, person, paging.limit, paging.offset, name, control.clock())
+    )
+    return paging.of(found, total)
+
+
+@router.get("/calendar", responses=MISSING)
+async def get_schedule_calendar(
+    person: AsPerson,
+    control: Control,
+    month: Annotated[str, Query(max_length=16, description="As 2027-01; by default this month.")] = "",
+    time_zone: Annotated[str, Query(max_length=64, description="By default that of all windows, else UTC.")] = "",
+    schedule: Only = "",
+) -> ScheduleCalendar:
+    """Show the past runs and upcoming occurrences of a month."""
+    return await control.database.read(
+        lambda tx: schedule_calendar.month(tx, person, month, time_zone, schedule, control.clock())
+    )
+
+
+@router.get("/calendar.ics", response_class=Response, responses=FEED)
+async def get_schedule_feed(
+    person: Annotated[Person, Depends(subscriber)], control: Control, schedule: Only = ""
+) -> Response:
+    """Show the last month and the next six as iCalendar; the token may also be the password of HTTP Basic."""
+    content = await control.database.read(lambda tx: schedule_calendar.feed(tx, person, schedule, control.clock()))
+    return Response(content, media_type="text/calendar")
+
+
+@router.get("/{schedule_id}", responses=MISSING)
+async def get_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
+    """Show a schedule with its next occurrence, its last run, and what will not work in the next ones."""
+    return await control.database.read(lambda tx: _forecast(tx, service.visible(tx, person, schedule_id), control))
+
+
+@router.put("/{schedule_id}", responses=REFUSED)
+async def replace_schedule(
+    schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False
+) -> Schedule:
+    """Replace the whole definition of a schedule; work that has started keeps the old one. Needs operator."""
+    request, shown, checked = await _check(control, person, schedule_id, body)
+    if dry:
+        return shown
+    changed = await _write(control, lambda tx, now: service.change(tx, person, shown.id, request, now, checked))
+    return replace(changed, warnings=shown.warnings)
+
+
+@router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
+async def delete_schedule(schedule_id: Key, person: AsPerson, control: Control) -> None:
+    """Delete a schedule and abort its unfinished work; needs the role operator."""
+    await control.database.write(lambda tx: service.remove(tx, person, schedule_id, control.clock()))
+
+
+@router.get("/{schedule_id}/runs", responses=MISSING)
+async def list_schedule_runs(
+    schedule_id: Key, person: AsPerson, control: Control, paging: Paging
+) -> Listed[ScheduleRun]:
+    """List the result of each occurrence, newest first."""
+    found, total = await control.database.read(
+        lambda tx: schedule_view.page_of_runs(tx, service.visible(tx, person, schedule_id), paging.limit, paging.offset)
+    )
+    return paging.of(found, total)
+
+
+@router.post("/{schedule_id}/pause", responses=REFUSED)
+async def pause_schedule(
+    schedule_id: Key,
+    person: AsPerson,
+    control: Control,
+    body: Annotated[Pause | None, Body(openapi_examples=PAUSE)] = None,
+) -> Schedule:
+    """Pause a schedule until a given time or until it is resumed; needs the role operator."""
+    until = body.until if body else ""
+    return await _write(control, lambda tx, now: service.pause(tx, person, schedule_id, until, now))
+
+
+@router.post("/{schedule_id}/resume", responses=REFUSED)
+async def resume_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
+    """End a pause and undo a skip; needs the role operator."""
+    return await _write(control, lambda tx, now: service.resume(tx, person, schedule_id, now))
+
+
+@router.post("/{schedule_id}/skip", responses=REFUSED)
+async def skip_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
+    """Skip the next occurrence; repeating the request skips no further one. Needs the role operator."""
+    return await _write(control, lambda tx, now: service.skip(tx, person, schedule_id, now))
+
+
+@router.post("/{schedule_id}/run", responses=REFUSED)
+async def run_schedule(
+    schedule_id: Key,
+    person: AsPerson,
+    control: Control,
+    body: Annotated[ScheduleRunRequest | None, Body(openapi_examples=RUN)] = None,
+) -> Schedule:
+    """Open a window now; ``last_run`` names the work that it started. Needs the role operator."""
+    request = body or ScheduleRunRequest()
+    return await _write(control, lambda tx, now: service.run_now(tx, person, schedule_id, request, now))
+
+
+async def _check(
+    control: State, person: Person, key: str, body: ScheduleRequest
+) -> tuple[ScheduleRequest, Schedule, int]:
+    """Check a definition outside the writer; return it with defaults, as it would be shown, and the team's revision."""
+    settings = control.settings
+    policy = patch_option.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    request = replace(body, policy=policy)
+
+    def check(tx: Tx) -> tuple[ScheduleRequest, Schedule, int]:
+        schedule, revision = service.draft(tx, person, key, request, control.clock())
+        return request, _forecast(tx, schedule, control), revision
+
+    return await agent_query.plan(control, check)
+
+
+def _forecast(tx: Tx, schedule: store.Schedule, control: State) -> Schedule:
+    return schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, control.clock()), control.clock())
+
+
+async def _write(control: State, step: Callable[[Tx, datetime], store.Schedule]) -> Schedule:
+    return await control.database.write(
+        lambda tx: schedule_view.to_response(tx, step(tx, control.clock()), control.clock())
+    )

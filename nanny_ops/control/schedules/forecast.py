@@ -1,0 +1,44 @@
+"""What will not work in the next runs of schedules, with the targets that they would select today."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict
+from datetime import datetime
+from itertools import islice
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.schedules.conflict import Targets
+from nanny_ops.control.windows import occurrence
+from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
+
+#: Occurrences whose start is compared with the times of a policy; enough for each day of a week.
+STARTS = 7
+NO_TARGET = "No target matches its selection."
+
+
+def of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> list[str]:
+    """Return the warnings of a schedule; one that is finished has none."""
+    if schedule.state == "finished":
+        return []
+    occurrences = occurrence.load(tx, schedule.window_id)
+    spans = filter(None, [occurrences.current(now), *islice(occurrences.allowed_after(now), STARTS)])
+    return of_request(tx, schedule.team_id, schedule, (span.start for span in spans), now)
+
+
+def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[datetime], now: datetime) -> list[str]:
+    """Return the warnings of a definition whose window opens at these times."""
+    fleet = tx.found(("schedule targets", team_id), lambda: Targets(selection.all_candidates(tx, team_id)))
+    selected = list(fleet.of(asdict(request)))
+    if not selected:
+        return [NO_TARGET]
+    kinds = ["drain"] * bool(request.maintenance) + ["reboot"] * (request.reboot != "never")
+    work = Work(request.policy, [max(start, now) for start in starts], kinds, request.offline)
+    return Forecast(tx, team_id, work, _in_use(selected, request), now).warnings(refusals=True)
+
+
+def _in_use(selected: Sequence[Candidate], request: ScheduleRequest) -> list[Candidate]:
+    """Leave out stopped guests, unless the schedule starts them."""
+    starts = request.policy.start_stopped
+    return [target for target in selected if starts or target.guest is None or target.guest.status != "stopped"]

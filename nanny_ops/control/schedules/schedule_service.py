@@ -1,0 +1,144 @@
+"""Schedules: create, change, delete, pause, skip and run them."""
+
+import uuid
+from dataclasses import asdict, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.schedules import conflict as schedule_conflict
+from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.control.schedules import work as schedule_work
+from nanny_ops.control.schedules.run import SCHEDULES, advance
+from nanny_ops.control.schedules.store import schedule_run_store as runs
+from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.control.windows import definition, local_time, occurrence
+from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.control.windows.window_service import WINDOWS
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRunRequest
+
+
+def visible(tx: Tx, person: Person, key: str) -> Schedule:
+    """Return a schedule of the person's teams by its ID or name. Raises NotFound, ValidationFailed."""
+    return SCHEDULES.get(tx, person.teams, key)
+
+
+def draft(
+    tx: Tx, person: Person, key: str, request: ScheduleRequest, now: datetime, checked: int | None = None
+) -> tuple[Schedule, int]:
+    """Return a new schedule, or with ``key`` a changed one, not yet stored, and the revision of its team.
+
+    The search for conflicts is slow, so it is done outside the writer first, and again only if the revision is no
+    longer the ``checked`` one. Raises Forbidden, NotFound, Conflict, ValidationFailed.
+    """
+    old = SCHEDULES.get_to_change(tx, person, key, request.team_id) if key else None
+    team_id = old.team_id if old else person.team_for("operator", "patch", request.team_id)
+    definition.lock(tx, team_id)
+    SCHEDULES.check_name(tx, team_id, request.name, request.description, old)
+    window, at = WINDOWS.get(tx, [team_id], request.window), micros(now)
+    schedule_work.check(tx, team_id, request)
+    first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": at, "checked_at": at}
+    values = (vars(old) if old else first) | {
+        "team_id": team_id,
+        "name": request.name,
+        "window_id": window.id,
+        "request": asdict(replace(request, window=window.id, team_id=team_id)),
+        "revision": definition.revision(),
+        "offline": request.offline,
+        "updated_by": person.id,
+        "updated_at": at,
+    }
+    schedule, revision = Schedule(**values), store.revision_of_team(tx, team_id)
+    if revision != checked:
+        schedule_conflict.check_schedule(tx, schedule, now)
+    return schedule, revision
+
+
+def create(tx: Tx, person: Person, request: ScheduleRequest, now: datetime, checked: int | None = None) -> Schedule:
+    """Store a schedule; it runs at once if its window is open. Raises as :func:`draft` does."""
+    schedule, _ = draft(tx, person, "", request, now, checked)
+    store.add(tx, schedule)
+    SCHEDULES.log(tx, schedule, "create", "created", now, mode=request.policy.mode)
+    return advance(tx, schedule, now)
+
+
+def change(
+    tx: Tx, person: Person, key: str, request: ScheduleRequest, now: datetime, checked: int | None = None
+) -> Schedule:
+    """Replace the definition of a schedule; work that has started keeps the old one. Raises as :func:`draft` does."""
+    old = advance(tx, SCHEDULES.get_to_change(tx, person, key, request.team_id), now)
+    new, _ = draft(tx, person, old.id, request, now, checked)
+    if not (fields := definition.changed_fields(old.request, new.request)):
+        return old
+    new = store.change(tx, old, **vars(replace(new, prepared_for=None)))
+    schedule_work.withdraw_unstarted(tx, new, now)
+    SCHEDULES.log(tx, new, "change", "changed", now, fields=fields)
+    return advance(tx, new, now)
+
+
+def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
+    """Delete a schedule and abort its unfinished work. Raises Forbidden, NotFound."""
+    schedule = SCHEDULES.get_to_change(tx, person, key)
+    if (run := runs.get_open(tx, schedule.id)) is not None:
+        schedule_run.close_run(tx, schedule, run, now, "The schedule was deleted.")
+    schedule_work.abort(tx, schedule, now)
+    store.remove(tx, schedule.id)
+    SCHEDULES.log(tx, schedule, "delete", "deleted", now)
+
+
+def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedule:
+    """Pause a schedule until a given time, or until it is resumed. Raises Forbidden, NotFound, ValidationFailed."""
+    schedule = SCHEDULES.get_to_change(tx, person, key)
+    end = micros(local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until")) if until else None
+    if end is not None and end <= micros(now):
+        raise ValidationFailed(f"until: {stamp_micros(end)} has passed; name a later time, or none.", field="until")
+    if schedule.paused_until != (end or store.INDEFINITELY):
+        schedule = store.change(tx, schedule, paused_until=end or store.INDEFINITELY, skip_at=None)
+        SCHEDULES.log(tx, schedule, "pause", "paused", now, until=stamp_micros(end) or "")
+    if (run := runs.get_open(tx, schedule.id)) is not None:
+        offline_order.stop(tx, run, "The schedule was paused.", now)
+    return advance(tx, schedule, now)
+
+
+def resume(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
+    """End a pause and undo a skip; idempotent. Raises Forbidden, NotFound."""
+    schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
+    if schedule.paused_until is None and schedule.skip_at is None:
+        return schedule
+    SCHEDULES.log(tx, schedule, "resume", "resumed", now)
+    return advance(tx, store.change(tx, schedule, paused_until=None, skip_at=None), now)
+
+
+def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
+    """Skip the next occurrence; idempotent until that has started. Raises Forbidden, NotFound, Conflict."""
+    schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
+    if schedule.skip_at is not None:
+        return schedule
+    if schedule.next_at is None:
+        raise Conflict(f"The schedule '{schedule.name}' has no next run to skip; it is paused or finished.")
+    SCHEDULES.log(tx, schedule, "skip", "changed", now, skip_at=stamp_micros(schedule.next_at))
+    return advance(tx, store.change(tx, schedule, skip_at=schedule.next_at), now)
+
+
+def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: datetime) -> Schedule:
+    """Open a window now. Raises Forbidden, NotFound, and Conflict if nothing can start."""
+    schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
+    span = Span(now, now + timedelta(seconds=request.duration_seconds))
+    if schedule.paused_until is not None:
+        raise Conflict(f"The schedule '{schedule.name}' is paused; resume it first.")
+    if (run := runs.get_open(tx, schedule.id)) is not None and schedule_work.is_running(tx, schedule, run):
+        raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its orders'} to end.")
+    blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
+    if blackout is not None and not request.force:
+        raise Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
+    manual = replace(schedule_run.new_run(schedule, span, "open"), occurrence=None)
+    schedule = schedule_run.open_run(tx, schedule, manual, now)
+    if (run := runs.get_open(tx, schedule.id)) is not None and run.state != "open":
+        raise Conflict(run.reason)
+    audit.note(tx, "schedule.run", schedule.id, now, schedule.team_id, name=schedule.name, force=request.force)
+    return advance(tx, schedule, now)

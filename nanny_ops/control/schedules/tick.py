@@ -1,0 +1,41 @@
+"""The scheduler's ticks. At rest each is one indexed query, and nothing else of schedules is loaded."""
+
+import asyncio
+import importlib
+from collections.abc import Callable
+from datetime import datetime
+
+import structlog
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.windows import store as windows
+from nanny_ops.protocol.clock import micros
+
+log = structlog.get_logger()
+
+
+async def advance_schedules(database: Database, clock: Callable[[], datetime]) -> None:
+    """Advance the schedules that are due, each in a transaction of its own."""
+    while keys := await database.read(lambda tx: schedules.due(tx, micros(clock()))):
+        await asyncio.to_thread(importlib.import_module, f"{__package__}.run")
+        for key in keys:
+            await _advance(database, key, clock)
+
+
+async def refresh_calendars(database: Database, clock: Callable[[], datetime]) -> None:
+    """Read the calendars again that are due."""
+    if await database.read(lambda tx: windows.stale_calendar(tx, micros(clock()))):
+        from nanny_ops.control.windows import calendar as window_calendar
+
+        await window_calendar.refresh_stale(database, clock)
+
+
+async def _advance(database: Database, key: str, clock: Callable[[], datetime]) -> None:
+    from nanny_ops.control.schedules import run as schedule_run
+
+    try:
+        await database.write(lambda tx: schedule_run.advance_by_id(tx, key, clock()))
+    except Exception as error:
+        log.error("schedule not advanced", schedule=key, exc_info=error)
+        await database.write(lambda tx: schedule_run.postpone(tx, key, clock()))

@@ -1,0 +1,190 @@
+"""The work of a schedule: its rollout, its node maintenance, or the orders that its agents hold."""
+
+from collections.abc import Collection
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import kind as maintenance
+from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.patching import unprotected
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts.state import Run as RolloutRun
+from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.schedules import terms as schedule_terms
+from nanny_ops.control.schedules.store import offline_schedule_store as offline_store
+from nanny_ops.control.schedules.store import schedule_run_store as runs
+from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store.schedule_run_store import Run
+from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.errors import NannyError, ValidationFailed
+from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.maintenance import MaintenanceRequest
+from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.schedule import RunState, ScheduleRequest
+
+#: Hours before a window at which approval is requested, at most.
+APPROVAL_LEAD_HOURS = 24
+STOPPED = frozenset({"halted", "paused", "aborting"})
+
+
+class Started(NamedTuple):
+    """The result of opening a window."""
+
+    state: RunState
+    order_id: str = ""
+    reason: str = ""
+
+
+def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
+    """Raise ValidationFailed for invalid terms, and for those that the kind of work does not support."""
+    rollout_plan.check(tx, team_id, request)
+    staged = {"rings": request.rings, "approvers": request.approvers}
+    if request.offline:
+        terms = staged | {"reboot": request.reboot != "never", "maintenance": request.maintenance}
+        if names := [name for name, value in terms.items() if value]:
+            sentence = f"offline: an agent cannot decide on {names[0]} without the control plane; leave one out."
+            raise ValidationFailed(sentence, field="offline")
+    if request.maintenance is not None:
+        terms = staged | {"guests": set(request.select.kinds) - {"host"}}
+        if names := [name for name, value in terms.items() if value]:
+            sentence = f"maintenance: it patches nodes one after the other; leave out {names[0]}."
+            raise ValidationFailed(sentence, field="maintenance")
+
+
+def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
+    """Continue the unfinished work of a schedule, or start new work."""
+    earlier = _unfinished(tx, schedule)
+    if earlier is not None and (state := _state(tx, earlier)) in STOPPED:
+        return Started("blocked", earlier.id, f"{earlier.id} is {state}; resume or abort it.")
+    if earlier is not None and _gives_way(tx, schedule, earlier, now):
+        earlier = None
+    held = offline_order.place(tx, schedule, run, now)
+    if earlier is not None:
+        return Started("open", earlier.id, "" if earlier.status == Status.PENDING else "Earlier work continues.")
+    note = f"Targets in the schedules of their agents: {len(held)}." if held else ""
+    if held or schedule.request["select"]["updates"]:
+        chosen = schedule_terms.choose(tx, schedule)
+        rest = {target.place for target in chosen.targets} - held
+        if not rest and (held or not any(item.why.startswith("unknown") for item in chosen.skipped)):
+            return Started("open", "", note or "No target has such updates.")
+    try:
+        if schedule.request["maintenance"]:
+            return Started("open", _start_maintenance(tx, schedule, run, now).id)
+        return Started("open", _start_rollout(tx, schedule, now, held, run.occurrence).id, note)
+    except NannyError as error:  # raised before anything is written
+        return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
+
+
+def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | None:
+    """Request approval for the next run ahead of time; return when to do so, if later."""
+    if not schedule.request["approvers"] or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
+        return None
+    ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
+    if now < (ask_at := from_micros(schedule.next_at) - ahead):
+        return micros(ask_at)
+    store.change(tx, schedule, prepared_for=schedule.next_at)
+    if _unfinished(tx, schedule) is None:
+        with suppress(NannyError):  # tried again and reported when the window opens
+            _start_rollout(tx, schedule, now)
+    return None
+
+
+def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
+    """Notify unfinished work that ``run`` is open, or that no run is."""
+    order = _unfinished(tx, schedule)
+    if order is not None and order.kind == "maintenance":
+        maintenance.set_deadline(tx, order.id, from_micros(run.end_at) if run else now, now)
+    elif order is not None:
+        rollout.wake(tx, schedule.id, now)
+
+
+def withdraw_unstarted(tx: Tx, schedule: Schedule, now: datetime) -> None:
+    """Abort a rollout that was planned ahead and has not started, since its schedule has changed."""
+    order = _unfinished(tx, schedule)
+    if order and (order.kind, order.status) == ("rollout", Status.PENDING) and not runs.get_open(tx, schedule.id):
+        rollout.abort(RolloutRun.load(tx, order, now), "Its schedule was changed.")
+
+
+def abort(tx: Tx, schedule: Schedule, now: datetime) -> None:
+    """Abort the unfinished work of a schedule that is deleted."""
+    rollout.abort_scheduled(tx, schedule.id, now)
+    maintenance.abort_scheduled(tx, schedule.id, now)
+
+
+def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
+    """Return whether the work of an open run is in progress."""
+    order = _unfinished(tx, schedule)
+    if order is not None and _state(tx, order) not in STOPPED:
+        return order.status == Status.PENDING or _state(tx, order) != "waiting"
+    return bool(offline_store.open_orders(tx, run))
+
+
+def result(tx: Tx, run: Run) -> str:
+    """Return the state of a run's work or its outcome, and counts of the orders that agents held."""
+    order = operations.find(tx, run.order_id) if run.order_id else None
+    counts = offline_store.count_orders(tx, run)
+    words = [] if order is None else [order.outcome or _state(tx, order)]
+    words += [f"{number} {outcome}" for outcome, number in counts.items()]
+    bare = len(unprotected.of_parent(tx, order.id)) if order else 0
+    return ", ".join(words + [f"{bare} unprotected"] * bool(bare))
+
+
+def order_ids(run: Run) -> dict[str, str]:
+    """Return ``rollout_id`` and ``maintenance_id`` of a run."""
+    return {f"{kind}_id": run.order_id if run.order_id.startswith(kind) else "" for kind in ("rollout", "maintenance")}
+
+
+def _gives_way(tx: Tx, schedule: Schedule, earlier: Operation, now: datetime) -> bool:
+    """End a rollout that only waits for locked guests, so that the other targets do not lose this window to them.
+
+    One with approvals continues, since a new one would have to be approved while its window is open.
+    """
+    if earlier.kind != "rollout" or schedule.request["approvers"]:
+        return False
+    run = RolloutRun.load(tx, earlier, now)
+    if run.ring is not run.progress.rings[-1] or not rollout_lock.are_all_that_is_left(run):
+        return False
+    return rollout.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
+
+
+def _unfinished(tx: Tx, schedule: Schedule) -> Operation | None:
+    if (progress := rollouts.open_of_schedule(tx, schedule.id)) is not None:
+        return operations.find(tx, progress.operation_id)
+    order = operations.find(tx, key) if (key := runs.last_order(tx, schedule.id)) else None
+    return order if order is not None and order.status in OPEN else None
+
+
+def _state(tx: Tx, order: Operation) -> str:
+    return rollouts.get(tx, order.id).state if order.kind == "rollout" else maintenance.state(tx, order.id)
+
+
+def _start_rollout(
+    tx: Tx, schedule: Schedule, now: datetime, leave_out: Collection[Place] = (), occurrence: int | None = None
+) -> Operation:
+    person, request = schedule_terms.operator(schedule), schedule_terms.to_rollout(schedule)
+    return rollout.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence)
+
+
+def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Operation:
+    terms = schedule_terms.restore(schedule)
+    hosts = sorted(schedule_terms.choose(tx, schedule).targets, key=lambda host: host.name)
+    if not hosts:
+        raise ValidationFailed("No node fits the selection; change it.")
+    request = MaintenanceRequest(
+        **vars(terms.maintenance),
+        nodes=[host.agent.id for host in hosts if host.agent],
+        policy=terms.policy,
+        reboot=terms.reboot,
+        reboot_timeout_seconds=terms.reboot_timeout_seconds,
+        service_tags=terms.service_tags,
+        team_id=schedule.team_id,
+    )
+    person = schedule_terms.operator(schedule)
+    return maintenance.start(tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at))

@@ -1,0 +1,1 @@
+"""What agents run and install: scripts, releases and their signatures."""

@@ -1,0 +1,1 @@
+"""The routes of :mod:`nanny_ops.control.scripts`."""

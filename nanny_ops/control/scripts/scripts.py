@@ -1,0 +1,152 @@
+"""Scripts: those that are shipped with nanny-ops, and those that operators add."""
+
+import hashlib
+import re
+from collections.abc import Collection
+from datetime import datetime
+from functools import cache
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person, Principal
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.scripts.store import script_store as store
+from nanny_ops.control.scripts.store.script_store import Script
+from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.patch_scripts.assembled import assembled
+from nanny_ops.patch_scripts.distribution import SERVED, script_for
+from nanny_ops.protocol import text_file
+from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.patch import ScriptUpload, ScriptVersion
+
+#: A name becomes part of a URL.
+NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,99}")
+
+
+def identifier(name: str, sha256: str) -> str:
+    """Return the id of a version: its name and the beginning of its SHA-256."""
+    return f"{name}-{sha256[:16]}"
+
+
+def ship(tx: Tx, now: datetime) -> None:
+    """Store the versions that are shipped with this release, if missing."""
+    known = {script.id for script in store.shipped(tx)}
+    for script_id, name, content, checksum in shipped_scripts():
+        if script_id not in known:
+            store.add(
+                tx,
+                Script(
+                    id=script_id,
+                    team_id=None,
+                    name=name,
+                    description=f"Upgrades packages with {name}.",
+                    content=content,
+                    sha256=checksum,
+                    shipped=True,
+                    families=list(SERVED[name]),
+                    created_at=micros(now),
+                ),
+            )
+
+
+@cache
+def shipped_scripts() -> tuple[tuple[str, str, bytes, str], ...]:
+    """Return id, name, content and SHA-256 of each shipped script."""
+    contents = {name: assembled(f"{name}.sh") for name in SERVED}
+    checksums = {name: hashlib.sha256(content).hexdigest() for name, content in contents.items()}
+    return tuple((identifier(name, checksums[name]), name, contents[name], checksums[name]) for name in SERVED)
+
+
+def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Script, bool]:
+    """Store a script; return its version, and whether it is new. Raises Forbidden, ValidationFailed."""
+    team_id = person.team_for("operator", "patch")
+    content = _checked(upload)
+    checksum = hashlib.sha256(content).hexdigest()
+    script_id = identifier(upload.name, checksum)
+    known = store.get(tx, script_id, [team_id])
+    if known is None and store.exists(tx, script_id):  # another team has the same script, which this team must not see
+        script_id = identifier(upload.name, hashlib.sha256(team_id.encode() + content).hexdigest())
+        known = store.get(tx, script_id, [team_id])
+    if known is not None:
+        return known, False
+    script = Script(
+        id=script_id,
+        team_id=team_id,
+        name=upload.name,
+        description=upload.description.replace("\0", ""),
+        content=content,
+        sha256=checksum,
+        shipped=False,
+        families=[],
+        created_at=micros(now),
+        created_by=person.id,
+    )
+    store.add(tx, script)
+    audit.note(tx, "script.add", script.id, now, team_id, sha256=script.sha256)
+    return script, True
+
+
+def named(tx: Tx, script_id: str, teams: Collection[str]) -> Script:
+    """Return a version that these teams may use. Raises NotFound."""
+    script = store.get(tx, script_id, teams)
+    if script is None:
+        raise NotFound(f"There is no script '{script_id}'.")
+    return script
+
+
+def get_for_download(tx: Tx, script_id: str, caller: Principal, now: datetime) -> Script:
+    """Return a version for download, and log the download in the audit log. Raises NotFound."""
+    script = named(tx, script_id, caller.teams)
+    audit.note(tx, "script.download", script.id, now, script.team_id or "", sha256=script.sha256)
+    return script
+
+
+def for_families(tx: Tx, families: Collection[str]) -> Script:
+    """Return this release's script for the first of these distributions that has one.
+
+    Each is a distribution's name, optionally with a version, ``centos:7.9``. Raises NoScriptForTarget.
+    """
+    words = [word for family in families for word in family.lower().split()]
+    name, reason = script_for(words)
+    own = {script_id for script_id, *_ in shipped_scripts()}  # the newest one depends on the clock and on downgrades
+    if versions := [script for script in store.shipped(tx) if script.name == name]:
+        return next((script for script in versions if script.id in own), versions[0])
+    description = ", ".join(sorted(set(words))) or "an unknown system"
+    raise NoScriptForTarget(f"{reason or f'No shipped script supports {description}.'} Choose one with script_id.")
+
+
+def to_response(script: Script) -> ScriptVersion:
+    """Return a version as lists show it."""
+    return ScriptVersion(
+        id=script.id,
+        name=script.name,
+        description=script.description,
+        sha256=script.sha256,
+        shipped=script.shipped,
+        families=script.families,
+        created_by=script.created_by,
+        created_at=stamp(from_micros(script.created_at)),
+    )
+
+
+def runnable(content: str) -> str:
+    """Remove a byte-order mark and Windows line ends, with which Linux cannot run the script's first line.
+
+    Other scripts are not changed, even if later lines have Windows line ends, since the sender may know their SHA-256.
+    """
+    plain = text_file.plain(content)
+    return plain if plain.split("\n", 1)[0] != content.split("\n", 1)[0] else content
+
+
+def _checked(upload: ScriptUpload) -> bytes:
+    if not NAME.fullmatch(upload.name):
+        raise ValidationFailed("name: use lower-case letters, digits, '.', '_' and '-' only.", field="name")
+    content = runnable(upload.content)
+    first = content.split("\n", 1)[0]
+    if not first.startswith("#!") or not first[2:].strip():
+        raise ValidationFailed("content: a script must begin with '#!' and its interpreter.", field="content")
+    if "\0" in content:
+        raise ValidationFailed("content: must not contain a NUL character; scripts are text.", field="content")
+    try:
+        return content.encode()
+    except UnicodeEncodeError:
+        raise ValidationFailed("content: must be valid Unicode.", field="content") from None

@@ -1,1 +1,0 @@
-"""Decisions: plain functions over the store; no FastAPI, no SQL."""

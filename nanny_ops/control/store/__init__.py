@@ -1,1 +1,0 @@
-"""The only SQL: tables, one file per noun, migrations."""

@@ -1,0 +1,1 @@
+"""When work may run: windows, their rules and calendars, and blackouts."""

@@ -1,0 +1,125 @@
+"""Windows: create, list, change, delete and preview them."""
+
+from dataclasses import dataclass
+from typing import Annotated, Any, ClassVar
+
+from fastapi import Body, Path, Query, Response
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.support.computation import compute
+from nanny_ops.control.windows import calendar as window_calendar
+from nanny_ops.control.windows import occurrence, store
+from nanny_ops.control.windows import window_service as service
+from nanny_ops.control.windows.occurrence import Occurrences
+from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
+
+router = Router(prefix="/api/windows", tags=["schedules"])
+EXAMPLES: dict[str, Any] = {
+    "Saturday night, except on holidays": {
+        "value": {
+            "name": "saturday",
+            "cron": "0 2 * * sat",
+            "duration_seconds": 10800,
+            "time_zone": "Europe/Berlin",
+            "blackouts": {"holidays": ["DE-BY"]},
+        }
+    },
+    "the second Saturday": {
+        "value": {"name": "monthly", "rrule": "FREQ=MONTHLY;BYDAY=2SA;BYHOUR=2", "duration_seconds": 14400}
+    },
+}
+MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such window or team"}}
+REFUSED: dict[int | str, dict[str, Any]] = {
+    **MISSING,
+    403: {"description": "The role does not allow it"},
+    409: {"description": "The name is taken, schedules would overlap, or a schedule uses the window"},
+}
+Key = Annotated[str, Path(description="ID or name.")]
+Named = Annotated[str, Query(max_length=64, description="Only the one with this name.")]
+Count = Annotated[int, Query(ge=1, le=500, description="Number of occurrences.")]
+
+
+@dataclass(frozen=True, kw_only=True)
+class WindowDefinition(WindowRequest):
+    """A window; unknown fields are refused, since a misspelt blackout would have no effect."""
+
+    __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+
+Definition = Annotated[WindowDefinition, Body(openapi_examples=EXAMPLES)]
+
+
+@router.post("", status_code=201, responses=REFUSED)
+async def create_window(body: Definition, person: AsPerson, control: Control, response: Response) -> Window:
+    """Create a window; needs the role operator."""
+    new = await _read(control, person, body)
+    created = await control.database.write(
+        lambda tx: service.create(tx, person, new.window, control.clock(), new.calendars)
+    )
+    response.headers["Location"] = f"/api/windows/{created.id}"
+    return await get_window(created.id, person, control)
+
+
+@router.post("/preview", responses=REFUSED)
+async def preview_new_window(body: Definition, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
+    """Check a window without storing it, and show its next occurrences; needs the role operator."""
+    found = await _read(control, person, body)
+    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
+
+
+@router.get("")
+async def list_windows(person: AsPerson, control: Control, paging: Paging, name: Named = "") -> Listed[Window]:
+    """List windows by name."""
+    found, total = await control.database.read(
+        lambda tx: service.load_page(tx, person, paging.limit, paging.offset, name)
+    )
+    shown = await compute(person.id, lambda: [service.to_response(*loaded, control.clock()) for loaded in found])
+    return paging.of(shown, total)
+
+
+@router.get("/{window_id}", responses=MISSING)
+async def get_window(window_id: Key, person: AsPerson, control: Control) -> Window:
+    """Show a window with its open and its next occurrence."""
+    loaded = await control.database.read(lambda tx: service.load(tx, person, window_id))
+    return await compute(person.id, lambda: service.to_response(*loaded, control.clock()))
+
+
+@router.get("/{window_id}/preview", responses=MISSING)
+async def preview_window(window_id: Key, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
+    """Show the next occurrences in local time and UTC, with the reason for each that is suppressed."""
+    _, found = await control.database.read(lambda tx: service.load(tx, person, window_id))
+    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
+
+
+@router.put("/{window_id}", responses=REFUSED)
+async def replace_window(window_id: Key, body: Definition, person: AsPerson, control: Control) -> Window:
+    """Replace the whole definition of a window, with effect on an open occurrence; needs the role operator."""
+    new = await _read(control, person, body, window_id)
+    changed = await control.database.write(
+        lambda tx: service.change(tx, person, window_id, new.window, control.clock(), new.calendars)
+    )
+    return await get_window(changed.id, person, control)
+
+
+@router.delete("/{window_id}", status_code=204, responses=REFUSED)
+async def delete_window(window_id: Key, person: AsPerson, control: Control) -> None:
+    """Delete a window that no schedule uses; needs the role operator."""
+    await control.database.write(lambda tx: service.remove(tx, person, window_id, control.clock()))
+
+
+async def _read(control: State, person: Person, body: WindowRequest, key: str = "") -> Occurrences:
+    """Check a definition and read its calendars, outside the writer; nothing is fetched without the role."""
+    now, stored = control.clock(), []
+    if key:
+        stored = await control.database.read(
+            lambda tx: store.calendars(tx, service.WINDOWS.get_to_change(tx, person, key, body.team_id), content=True)
+        )
+    else:
+        person.team_for("operator", "patch", body.team_id)
+    await compute(person.id, lambda: occurrence.check(body, now))
+    found = Occurrences(*await window_calendar.read_all(body, stored, now))
+    await compute(person.id, lambda: occurrence.check_opens(found, now))
+    return found

@@ -1,0 +1,156 @@
+"""Windows: create, change, delete and preview them."""
+
+import uuid
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+from datetime import datetime
+from itertools import islice
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.schedules import conflict as schedule_conflict
+from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.windows import calendar_url, definition, occurrence, store
+from nanny_ops.control.windows import warning as window_warning
+from nanny_ops.control.windows.occurrence import Occurrences, Span
+from nanny_ops.control.windows.store import Calendar, Window
+from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol import window as wire
+from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.window import WindowPreview, WindowRequest
+
+WINDOWS = definition.Definitions("window", store.find)
+Loaded = tuple[Window, Occurrences]
+
+
+def visible(tx: Tx, person: Person, key: str) -> Window:
+    """Return a window of the person's teams by its ID or name. Raises NotFound, ValidationFailed."""
+    return WINDOWS.get(tx, person.teams, key)
+
+
+def current_and_next(tx: Tx, window_id: str, now: datetime) -> tuple[Span | None, Span | None]:
+    """Return the open occurrence and the next one; a deleted window has neither."""
+    found = upcoming(tx, window_id, now, 2)
+    return next((span for span in found if span.start <= now), None), next((s for s in found if s.start > now), None)
+
+
+def upcoming(tx: Tx, window_id: str, now: datetime, count: int) -> list[Span]:
+    """Return the next occurrences that are not suppressed, beginning with an open one."""
+    try:
+        return list(islice(occurrence.load(tx, window_id).upcoming(now), count))
+    except NotFound:
+        return []
+
+
+def check(tx: Tx, team_id: str, old: Window | None, new: Occurrences, now: datetime) -> None:
+    """Raise Conflict if the name is taken, or if schedules of the window would collide with others."""
+    WINDOWS.check_name(tx, team_id, new.window.name, new.window.description, old)
+    if old is not None:
+        schedule_conflict.check_window(tx, old, new, now)
+
+
+def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calendars: Sequence[Calendar] = ()) -> Window:
+    """Store a window that :func:`occurrence.check` has accepted. Raises Forbidden, NotFound, Conflict."""
+    team_id = person.team_for("operator", "patch", request.team_id)
+    definition.lock(tx, team_id)
+    WINDOWS.check_name(tx, team_id, request.name, request.description, None)
+    body, at = asdict(replace(request, team_id=team_id)), micros(now)
+    window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
+    store.add(tx, window)
+    store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
+    WINDOWS.log(tx, window, "create", "created", now)
+    return window
+
+
+def change(
+    tx: Tx, person: Person, key: str, request: WindowRequest, now: datetime, calendars: Sequence[Calendar] = ()
+) -> Window:
+    """Replace the definition of a window; its schedules follow. Raises Forbidden, NotFound, Conflict."""
+    old = WINDOWS.get_to_change(tx, person, key, request.team_id)
+    check(tx, old.team_id, old, Occurrences(request, calendars), now)
+    store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
+    schedules.make_due(tx, old.id, micros(now))
+    body = asdict(replace(request, team_id=old.team_id))
+    if body == old.request:
+        return old
+    new = replace(old, name=request.name, request=body, revision=definition.revision(), updated_at=micros(now))
+    store.change(tx, old.id, name=new.name, request=body, revision=new.revision, updated_at=new.updated_at)
+    WINDOWS.log(tx, new, "change", "changed", now, fields=definition.changed_fields(old.request, body))
+    return new
+
+
+def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
+    """Delete a window that no schedule uses. Raises Forbidden, NotFound, Conflict."""
+    window = WINDOWS.get_to_change(tx, person, key)
+    if users := schedules.filter_by(tx, window_id=window.id):
+        raise Conflict(
+            f"The schedule '{users[0].name}' uses the window '{window.name}'; remove it or give it another window."
+        )
+    store.remove(tx, window.id)
+    WINDOWS.log(tx, window, "delete", "deleted", now)
+
+
+def update_calendar(tx: Tx, window: Window, old: Calendar, new: Calendar, now: datetime) -> None:
+    """Store a calendar that was read again, and report the first failure of a series."""
+    definition.lock(tx, window.team_id)
+    if not store.swap_calendar(tx, old, new):
+        return
+    if (new.events, new.known_until) != (old.events, old.known_until):
+        schedules.make_due(tx, window.id, micros(now))
+    if new.error and not old.error:
+        WINDOWS.emit(tx, window, "calendar_failed", now, reason=_warning(new))
+
+
+def preview(occurrences: Occurrences, now: datetime, count: int) -> WindowPreview:
+    """Return the next occurrences, also suppressed ones, and the warnings."""
+    spans = islice(occurrences.upcoming(now, suppressed=True), count)
+    return WindowPreview(
+        time_zone=occurrences.zone.key,
+        occurrences=[occurrences.to_response(span) for span in spans],
+        warnings=_warnings(occurrences, now),
+    )
+
+
+def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[wire.Window], int]:
+    """Return a page of windows by name, and the total."""
+    found, total = load_page(tx, person, limit, offset, name)
+    return [to_response(*loaded, now) for loaded in found], total
+
+
+def load_page(tx: Tx, person: Person, limit: int, offset: int, name: str) -> tuple[list[Loaded], int]:
+    """Return the same page before its occurrences are computed, which needs no transaction."""
+    found, total = store.page(tx, person.teams, limit, offset, name)
+    return [(window, occurrence.load(tx, window.id)) for window in found], total
+
+
+def load(tx: Tx, person: Person, key: str) -> Loaded:
+    """Return a window by its ID or name, with what computes its occurrences. Raises NotFound, ValidationFailed."""
+    window = visible(tx, person, key)
+    return window, occurrence.load(tx, window.id)
+
+
+def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire.Window:
+    """Return a window as the API shows it."""
+    current, following = occurrences.current(now), next(occurrences.allowed_after(now), None)
+    return wire.Window(
+        **vars(occurrences.window),
+        id=window.id,
+        current=occurrences.to_response(current) if current else None,
+        next=occurrences.to_response(following) if following else None,
+        warnings=_warnings(occurrences, now),
+        created_by=window.created_by,
+        created_at=stamp(from_micros(window.created_at)),
+        updated_at=stamp(from_micros(window.updated_at)),
+    )
+
+
+def _warnings(occurrences: Occurrences, now: datetime) -> list[str]:
+    unread = [_warning(calendar) for calendar in occurrences.calendars if calendar.error]
+    return unread + window_warning.find(occurrences, now)
+
+
+def _warning(calendar: Calendar) -> str:
+    return (
+        f"A calendar cannot be read: {calendar.error} Unless that changes, the window stays closed after "
+        f"{from_micros(calendar.known_until):%F %R} UTC."
+    )

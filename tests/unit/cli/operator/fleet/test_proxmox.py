@@ -1,0 +1,30 @@
+"""What a reported thing is called, and how its release is written."""
+
+import pytest
+
+from nanny_ops.cli.operator.fleet.proxmox import pick
+from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.units import release
+
+KNOWN = [{"id": "guest-1", "name": "web"}, {"id": "guest-2", "name": "web"}]
+
+
+def test_a_release_is_the_number_alone() -> None:
+    told = [release(text) for text in ("pve-manager/8.4.21/2606ac850d46da29", "9.0", None)]
+    assert told == ["8.4.21", "9.0", ""]
+
+
+def test_who_cannot_be_found_is_told_where_to_look() -> None:
+    assert pick(KNOWN, "guest-2", ("id", "name"), "guest") == KNOWN[1]
+    with pytest.raises(Conflict, match="guest list --json"):
+        pick(KNOWN, "web", ("id", "name"), "guest")
+    with pytest.raises(NotFound, match="'nanny-ops guest list' shows all"):
+        pick(KNOWN, "db", ("id", "name"), "guest")
+
+
+def test_the_beginning_of_an_id_is_enough() -> None:
+    ids = ("guest-2229c96b-e613-4150-9ad4-cf53c7303385", "guest-1f7c7703-0501-4c78-a710-360eaf0a0710")
+    known = [{"id": key, "name": "web"} for key in ids]
+    assert [pick(known, typed, ("id", "name"), "guest")["id"] for typed in ("guest-2", "1f7c")] == list(ids)
+    with pytest.raises(Conflict, match=ids[1]):
+        pick(known, "guest-", ("id", "name"), "guest")

@@ -1,0 +1,49 @@
+"""What a person is told of snapshots, and which ages may be typed."""
+
+from dataclasses import replace
+
+import pytest
+
+from nanny_ops.cli.operator.fleet.snapshot import _print_pruning, summary
+from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
+from nanny_ops.protocol.snapshot import SnapshotRow
+
+ROW = SnapshotRow(
+    id="snapshot-1", kind="snapshot", name="nanny-1", storage="", state="kept", there=None, why="Last looked long ago.",
+    checked_at=None, age_seconds=None, guest_id="g", guest="web1", vmid=100, target="lxc:100", node="pve1",
+    cluster=None, cluster_name=None, agent_id="a", operation_id="patch-1", in_use=True, upid="U",
+    made_at="2026-01-31T02:00:00Z", state_at="2026-01-31T02:00:00Z", removed_by=None, expires_at=None,
+)  # fmt: skip
+ORDER = Prune(
+    id="prune-1", agent_id="a", target="lxc:100", vmid="100", guest="web1", status="failed", outcome="partial",
+    reason="", snapshots=["nanny-1", "nanny-2"], removals=[Removal(name="nanny-1", outcome="failed", reason="busy")],
+    created_by="u", created_at="", updated_at="", expires_at="2026-01-31T02:00:00Z", started_at=None, finished_at=None,
+)  # fmt: skip
+
+
+def test_what_nobody_knows_is_said() -> None:
+    told = summary(ROW)
+    assert (told["is there"], told["snapshot"]) == ("nobody knows", "nanny-1")
+    assert told["rollback possible"]
+    sure = summary(replace(ROW, there=False, checked_at="2026-01-31T02:00:00Z"))
+    assert sure["is there"].startswith("no, as of ")
+
+
+def test_each_snapshot_and_what_stays_are_told(capsys: pytest.CaptureFixture[str]) -> None:
+    spared = KeptSnapshot(snapshot_id="s", name="nanny-9", vmid="100", why="in_use", reason="It has not ended.")
+    _print_pruning(Pruning(dry=False, keep=1, older_than_hours=None, orders=[ORDER], spared=[spared]))
+    said = capsys.readouterr().out
+    assert "busy" in said
+    assert "partial" in said
+    assert "in_use" in said
+    _print_pruning(Pruning(dry=True, keep=1, older_than_hours=None, orders=[], spared=[]))
+    assert "nothing to remove" in capsys.readouterr().out
+
+
+def test_a_refused_removal_is_not_called_nothing_to_remove(capsys: pytest.CaptureFixture[str]) -> None:
+    spared = KeptSnapshot(snapshot_id="s", name="nanny-9", vmid="100", why="refused", reason="The policy forbids it.")
+    _print_pruning(Pruning(dry=False, keep=0, older_than_hours=None, orders=[], spared=[spared]))
+    said = capsys.readouterr().out
+    assert "nothing to remove" not in said
+    assert "Nothing is removed" in said
+    assert "The policy forbids it." in said

@@ -1,0 +1,46 @@
+"""Errors of the API name what the person has typed."""
+
+import pytest
+import typer.main
+
+from nanny_ops.cli.operator import main as operator
+from nanny_ops.cli.operator.support.option_name import with_option_names
+
+
+@pytest.mark.parametrize(
+    ("line", "field", "begins"),
+    [
+        ("token add --name x --scope read --scope bogus", "scopes.1", "--scope 'bogus': "),
+        ("token add --name x --scope=bogus", "scopes.0", "--scope 'bogus': "),
+        ("token add --name x --days 9", "expires_in", "--days: "),
+        ("token add --name x --minutes 9", "expires_in", "--minutes: "),
+        ("enrollment-token add --name x --from y", "ranges.0", "--from 'y': "),
+        ("patch run --agent a --backup-max-age 5", "backup_max_age_hours", "--backup-max-age: "),
+        ("patch run --all --exclude-name a", "exclude.names.0", "--exclude-name 'a': "),
+        ("patch run --all --timeout 5", "order.timeout_seconds", "--timeout: "),
+        ("patch run --agent a --pre-hook x", "hooks.0.script_id", "--pre-hook: "),
+        ("agent approve X", "user_code", "CODE: "),
+        ("agent move a --to b", "team_id", "--to: "),
+        ("patch list", "unheard_of", "unheard_of: "),
+    ],
+)
+def test_a_field_becomes_its_option(line: str, field: str, begins: str) -> None:
+    command = typer.main.get_command(operator.app)
+    assert with_option_names(f"{field}: is wrong.", {"field": field}, line.split(), command) == f"{begins}is wrong."
+
+
+def test_other_messages_stay() -> None:
+    command = typer.main.get_command(operator.app)
+    assert with_option_names("'x' is no address.", {"field": "email"}, ["user", "add"], command) == "'x' is no address."
+    assert with_option_names("scopes: hm", {}, ["token", "add"], command) == "scopes: hm"
+
+
+def test_a_field_within_a_message_becomes_its_option() -> None:
+    command, words = typer.main.get_command(operator.app), ["patch", "run", "--agent", "x"]
+    told = "No built-in script supports this target; choose one with script_id."
+    assert (
+        with_option_names(told, {}, words, command)
+        == "No built-in script supports this target; choose one with --script."
+    )
+    for kept in ("'script_id' is unknown.", "It ended as disk_full: /var/script_id is full."):
+        assert with_option_names(kept, {}, words, command) == kept

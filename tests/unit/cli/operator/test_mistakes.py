@@ -1,0 +1,125 @@
+"""Command lines that are easily misread, and names in place of ids, against the app."""
+
+import json
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from typer.testing import CliRunner
+
+from nanny_ops.cli.operator import main as operator
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.control.accounts.store import audit_store as audit
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from tests.unit.cli.operator.support.test_repetition import COMMANDS
+from tests.unit.control.app_fixtures import EMAIL, fleet, order_command
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.conftest import empty_store, now
+from tests.unit.control.windows.test_ical_reader import calendar
+
+__all__ = ["COMMANDS", "empty_store", "fleet", "now", "order_command"]
+Run = Callable[[str], Any]
+TITLES = ("Patch web", "Dispatch", "Canceled: Patch db")
+
+
+@pytest.fixture
+def run(order_command: Any, monkeypatch: pytest.MonkeyPatch) -> Run:
+    """Return what runs a line of ``nanny-ops``; importing COMMANDS has loaded all its modules."""
+    del order_command
+    connect = order.connect
+    for name, module in list(sys.modules.items()):
+        if name.startswith("nanny_ops.cli.") and hasattr(module, "connect"):
+            monkeypatch.setattr(module, "connect", connect)
+    return lambda line: CliRunner().invoke(operator.app, line, catch_exceptions=False)
+
+
+def answer(run: Run, line: str) -> Any:
+    return json.loads(run(f"{line} --json").stdout)
+
+
+@pytest.mark.parametrize("guests", ["--guest 100 --guest 101", "--guest web1 --lxc 101", "--guest web1,web2"])
+def test_each_named_guest_gets_an_order(run: Run, guests: str) -> None:
+    assert [target["name"] for target in answer(run, f"patch run {guests}")["targets"]] == ["web1", "web2"]
+
+
+def test_an_unknown_guest_among_several_orders_nothing(run: Run) -> None:
+    with pytest.raises(NotFound, match="no guest 'wbe2'"):
+        run("patch run --guest web1 --guest wbe2")
+    assert answer(run, "patch list") == []
+
+
+@pytest.mark.parametrize("command", ["patch run --preview", "rollout plan", "schedule add s --window w"])
+def test_options_that_are_easily_misread_say_what_they_do(run: Run, command: str) -> None:
+    run("window add w --cron @yearly --duration 3h")
+    # Nothing is known of this fleet's updates, so a plan is refused; the explanation comes first.
+    said = CliRunner().invoke(operator.app, f"{command} --node pve1 --security-updates --apply").stderr
+    assert "--node selects the guests on pve1. For the node itself add --kind host" in said
+    assert "all their updates are installed" in said
+
+
+def test_nothing_is_explained_to_those_who_have_said_it(run: Run) -> None:
+    assert run("patch run --preview --node pve1 --kind host --security-updates --security-only --apply").stderr == ""
+
+
+@pytest.mark.parametrize("command", ["patch run", "rollout plan", "rollout start", "schedule add s --window w"])
+def test_a_tag_that_nobody_has_is_named(run: Run, command: str) -> None:
+    run("window add w --cron @yearly --duration 3h")
+    done = run(f"{command} --tag web --exclude-tag prdo")
+    assert "No host or guest has the tag 'prdo', so that excludes nothing. Did you mean 'prod'?" in done.stderr
+
+
+def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
+    with pytest.raises(ValidationFailed, match="No host or guest has the tag 'wbe'"):
+        run("rollout plan --tag wbe")
+
+
+def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
+    started = [change.Change("guest.started", f"lxc/{vmid}", "") for vmid in (100, 101)]
+    fleet.app.state.control.database.write_now(lambda tx: change.emit(tx, change.Place(TEAM, "", None, ""), started, 1))
+    run("patch run --guest web2")
+    placed = answer(run, "patch run --agent pve1 --guest web1")
+    assert [row["id"] for row in answer(run, "patch list --guest web1")] == [placed["id"]]
+    assert [event["object"] for event in answer(run, "event list --about web1")] == ["lxc/100"]
+    by_address = audit.Filter(None, action="patch.create", actor=EMAIL)
+    assert fleet.app.state.control.database.read_now(lambda tx: audit.page(tx, by_address, 10, 0))[1] == 2
+
+
+def test_a_hold_is_found_by_its_package(run: Run) -> None:
+    first = answer(run, "hold add nginx --reason r")["id"]
+    second = answer(run, "hold add nginx --reason r --tag web")["id"]
+    with pytest.raises(Conflict, match="give one of these ids"):
+        run("hold remove nginx")
+    run(f"hold remove {second}")
+    assert first in run("hold remove nginx").stdout
+
+
+def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
+    assert "'ngnix*' matches no package" in run("hold add 'ngnix*' --reason r").stderr
+    assert "no longer held back" in run("hold remove 'ngnix*'").stdout
+
+
+def test_a_rollout_and_a_token_are_found_by_their_names(run: Run) -> None:
+    old = answer(run, "rollout start May --vmid 100 --approvers 1")["id"]
+    assert answer(run, "rollout abort May")["id"] == old
+    assert answer(run, "rollout show May")["id"] == old
+    new = answer(run, "rollout start May --vmid 100 --approvers 1")["id"]
+    assert f"this is the one that has not ended, {new}" in run("rollout show May").stderr
+    run("token add --name cron --scope read")
+    assert "(cron) is revoked" in run("token revoke cron").stdout
+
+
+def test_a_window_warns_when_it_is_tried_added_and_shown(run: Run) -> None:
+    for line in ("preview --cron 'sat 02:00' --duration 3", "add w --cron 'sat 02:00' --duration 3", "show w"):
+        assert "Warning: The window is open for 3s" in run(f"window {line}").stderr
+
+
+def test_a_preview_names_the_event(run: Run, tmp_path: Path) -> None:
+    events = [
+        f"UID:{title}|DTSTART:20260301T0{at}0000Z|DURATION:PT1H|SUMMARY:{title}" for at, title in enumerate(TITLES)
+    ]
+    (tmp_path / "a.ics").write_text(calendar(*events))
+    shown = run(f"window preview --calendar {tmp_path}/a.ics --summary patch").stdout
+    assert [title for title in TITLES if title in shown] == ["Patch web"]

@@ -1,0 +1,96 @@
+"""Files and lines that a person hands to the command line."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.cli.terminal import text_input
+from nanny_ops.errors import SettingsError
+from tests.processes import TIME_LIMIT
+from tests.saved_file import SAVES
+
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHyFIAuP3xYd8XrnNzGg6kBNy0qb5Yp0gMxw3WzZkC2v"
+TWO_LINES = "from nanny_ops.cli.terminal.text_input import next_line; print(ascii([next_line(), next_line()]))"
+
+
+def saved(folder: Path, content: bytes) -> Path:
+    file = folder / "file"
+    file.write_bytes(content)
+    return file
+
+
+@pytest.mark.parametrize("save", ["mark", "windows", "notepad", "utf-16", "old mac"])
+def test_a_script_is_converted_and_that_is_told(tmp_path: Path, capsys: pytest.CaptureFixture[str], save: str) -> None:
+    script = "#!/bin/sh\necho Grün\n"
+    assert text_input.read_script(saved(tmp_path, SAVES[save](script))) == script
+    assert "converted to UTF-8" in capsys.readouterr().err
+    assert text_input.read_script(saved(tmp_path, script.encode())) == script
+    assert capsys.readouterr().err == ""
+
+
+def test_a_script_in_another_encoding_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(SettingsError, match="file, line 2 is not UTF-8; save the file as UTF-8"):
+        text_input.read_script(saved(tmp_path, "#!/bin/sh\necho Grün\n".encode("cp1252")))
+    with pytest.raises(SettingsError, match="cannot be read: No such file"):
+        text_input.read_script(tmp_path / "none")
+
+
+@pytest.mark.parametrize("save", SAVES)
+def test_variables_are_an_object(tmp_path: Path, save: str) -> None:
+    assert text_input.read_object(saved(tmp_path, SAVES[save]('{\n"ort": "Köln"\n}\n'))) == {"ort": "Köln"}
+
+
+@pytest.mark.parametrize("save", SAVES)
+def test_variables_may_be_yaml(tmp_path: Path, save: str) -> None:
+    text = "# of the site\nort: Köln\nsince: 2026-01-31\nports: [80, 443]\nnested:\n  web: true\n"
+    found = text_input.read_object(saved(tmp_path, SAVES[save](text)))
+    assert found == {"ort": "Köln", "since": "2026-01-31", "ports": [80, 443], "nested": {"web": True}}
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('{"a": 1,\n"b"\n: [}', "line 3: .*neither YAML nor JSON"),
+        ("a: 1\na: 2\n", "'a' is given twice"),
+        ("a: b: c\n", "line 1: "),
+        ('{"a": 1, "a": 2}', "'a' is given twice"),
+        ('{"a": NaN}', "NaN is not a number"),
+        ("[1]", "no variables; write"),
+    ],
+)
+def test_a_slip_in_variables_is_told(tmp_path: Path, text: str, said: str) -> None:
+    with pytest.raises(SettingsError, match=said):
+        text_input.read_object(saved(tmp_path, text.encode()))
+
+
+@pytest.mark.parametrize("save", SAVES)
+def test_host_keys_are_read_as_ssh_reads_them(tmp_path: Path, save: str) -> None:
+    text = f"  # pve1\npve1 {KEY}\npve2\t{KEY.replace(' ', chr(9))}  root@pve2\n"
+    assert text_input.read_host_keys(saved(tmp_path, SAVES[save](text))) == [f"pve1 {KEY}", f"pve2 {KEY}"]
+
+
+def test_a_key_without_a_host_is_named_by_its_line(tmp_path: Path) -> None:
+    with pytest.raises(SettingsError, match="file, line 2: write NAME TYPE KEY"):
+        text_input.read_host_keys(saved(tmp_path, f"pve1 {KEY}\n{KEY} root@pve1\n".encode()))
+
+
+@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be", "no last line end"])
+def test_lines_of_standard_input_are_what_was_typed(save: str) -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", TWO_LINES],
+        input=SAVES[save](" alt grün \nneu\n"),
+        capture_output=True,
+        timeout=TIME_LIMIT,
+    )
+    assert (done.stdout.decode().strip(), done.stderr) == (ascii([" alt grün ", "neu"]), b"")
+
+
+def test_a_line_is_taken_as_soon_as_it_is_there() -> None:
+    with subprocess.Popen([sys.executable, "-c", TWO_LINES], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        assert process.stdout is not None
+        process.stdin.write(b"old\nnew\n")
+        process.stdin.flush()  # and it stays open
+        assert process.stdout.readline() == b"['old', 'new']\n"

@@ -1,0 +1,12 @@
+"""Events."""
+
+from fastapi.testclient import TestClient
+
+from tests.console_site import Reporter
+from tests.unit.control.console_fixtures import place_patch
+
+
+def test_the_end_of_an_order_leads_to_it(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(order := place_patch(fleet))
+    assert f'href="/console/orders/{order}">Dry run ended' in console.get("/console/events").text
+    assert order not in console.get("/console/events?kind=quorum").text

@@ -1,0 +1,89 @@
+"""What needs attention."""
+
+from datetime import datetime, timedelta
+from typing import Any
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Tx
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
+from nanny_ops.protocol.policy import JobToken, PolicyReport
+from tests.console_site import Reporter
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.console_fixtures import place_patch, sign_in_as
+
+
+def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
+    page = console.get("/console").text
+    assert "Updates unknown for 7 guests" in page
+    assert "<span>Security updates</span> <strong>?</strong>" in page
+    assert "Nothing needs attention" not in page
+
+
+def test_lost_quorum_a_full_storage_and_a_silent_agent(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    Reporter(fleet).report(now + timedelta(seconds=1), 1, quorate=0)
+    fleet.app.state.control.database.write_now(lambda tx: agents.change(tx, "a2", last_seen=micros(now) - 10**10))
+    page = console.get("/console").text
+    for problem in ("Cluster lab has no quorum", "Storage local on pve1 is 95 % full", "The agent on pve2 is silent"):
+        assert problem in page
+
+
+def test_a_failed_order_is_named_with_its_reason(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet, "apply"), success=False, outcome="disk_full", reason="/var has 3 MB left")
+    assert "Patch of web1: disk full</a><small>/var has 3 MB left" in console.get("/console").text
+
+
+def test_an_empty_team_is_told_how_to_begin(console: TestClient, fleet: TestClient) -> None:
+    assert "Connect your first node" not in console.get("/console").text
+    assert "Connect your first node" in sign_in_as(fleet, "operator", "other").get("/console").text
+
+
+def report_policy(fleet: TestClient, now: datetime, **fields: Any) -> None:
+    agent, report = HostAgent("a1", TEAM, "pve1"), PolicyReport(file="/policy.toml", **fields)
+
+    def write(tx: Tx) -> None:
+        agents.change(tx, "a1", features=[name for name in ANNOUNCED if name != QUESTIONS])
+        policy.ingest(tx, agent, report, now)
+
+    fleet.app.state.control.database.write_now(write)
+
+
+def test_a_schedule_that_has_come_to_be_refused(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    report_policy(fleet, now, operations=["patch", "reboot"])
+    fleet.post("/api/windows", json={"name": "night", "cron": "0 3 * * *", "duration_seconds": 3600})
+    body = {"name": "web", "window": "night", "select": {"vmids": [100]}, "policy": {"mode": "apply"}}
+    assert fleet.post("/api/schedules", json=body | {"reboot": "if-required"}).json()["warnings"] == []
+    report_policy(fleet, now, operations=["patch"], warning="The policy file is empty.")
+    page = console.get("/console").text
+    assert "Schedule web may not work as ordered: 1 warning</a><small>web1: The local policy of pve1 does not" in page
+    assert "Check the policy of pve1</a><small>The policy file is empty." in page
+    assert "does not allow reboot" in console.get("/console/schedules/web").text
+    assert "does not allow reboot" in fleet.put("/api/schedules/web", json=body | {"reboot": "always"}).text
+
+
+def test_a_patch_without_its_protection(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    report_policy(fleet, now, job_token=JobToken(state="missing"))
+    body = {"order": {"mode": "apply", "protect": "prefer-snapshot"}, "select": {"vmids": [100]}}
+    assert "no API token for jobs" in fleet.post("/api/patch-batches", json=body | {"dry": True}).json()["warnings"][0]
+    batch = fleet.post("/api/patch-batches", json=body).json()
+    key = batch["targets"][0]["operation_id"]
+    Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
+    assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
+    assert fleet.get(f"/api/patch-batches/{batch['id']}").json()["targets"][0]["unprotected"] == "No token."
+    assert "web1 was patched without a snapshot or backup</a><small>No token." in console.get("/console").text
+    for path in ("batches", f"batches/{batch['id']}", "orders", f"orders/{key}"):
+        assert "without protection" in console.get(f"/console/{path}").text
+
+
+def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient) -> None:
+    key = fleet.post("/api/rollouts", json={"policy": {"mode": "apply"}, "select": {"vmids": [100]}}).json()["id"]
+    for action in ("pause", "resume", "halt"):
+        assert fleet.post(f"/api/rollouts/{key}/{action}").is_success
+    assert fleet.get(f"/api/rollouts/{key}").json()["status"] == "running"
+    last_day = console.get("/console").text.partition("Last 24 hours")[2]
+    assert (last_day.count("halted") >= 2, "running" in last_day) == (True, False)
+    assert 'bad">halted' in console.get("/console/orders").text

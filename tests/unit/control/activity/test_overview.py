@@ -1,0 +1,24 @@
+"""What needs attention."""
+
+from datetime import datetime, timedelta
+
+from nanny_ops.control.activity import overview
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.settings import Settings
+from tests.unit.control.activity.test_order_history import add_ended
+from tests.unit.control.batch_site import PERSON, build
+
+
+def test_a_failure_stands_until_the_same_work_succeeds(database: Database, now: datetime) -> None:
+    def failures(at: datetime) -> int:
+        return database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), at)).failure_count
+
+    build(database, now)
+    later = now + timedelta(hours=1)
+    for _ in range(7):
+        add_ended(database, now, "failed")
+    add_ended(database, later, "completed", "dry-run")
+    add_ended(database, later, "completed", vmid=102)
+    assert (failures(later), failures(later + overview.FAILURES_FOR)) == (7, 0)
+    add_ended(database, later, "completed")
+    assert failures(later) == 0

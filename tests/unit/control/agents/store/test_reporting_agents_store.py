@@ -1,0 +1,50 @@
+"""Whose word counts now; what people see of it is in test_source.py."""
+
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import reporting_agents_store as reporting_agents
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet.store import inventory_store as store
+from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.enrollment import OFFLINE_AFTER
+from tests.unit.control import batch_site
+from tests.unit.control.batch_site import TEAM
+
+SECOND = 1_000_000
+
+
+@pytest.mark.parametrize(
+    ("agent", "node", "until", "mute"),
+    [
+        ({}, "pve1", 0, False),
+        ({"last_seen": -OFFLINE_AFTER}, "pve1", 0, False),
+        ({"last_seen": -OFFLINE_AFTER - 1}, "pve1", 0, True),
+        ({"status": "revoked"}, "pve1", 0, True),
+        ({"cluster_pk": None}, "pve1", 0, True),
+        ({}, "pve9", 0, False),  # it speaks for the cluster, so for other nodes too
+        ({}, "pve9", -1, True),
+    ],
+)
+def test_whose_word_counts(
+    database: Database, now: datetime, agent: dict[str, Any], node: str, until: int, mute: bool
+) -> None:
+    batch_site.build(database, now)
+    at = micros(now)
+    values = {name: at + value * SECOND if name == "last_seen" else value for name, value in agent.items()}
+
+    def write(tx: Tx) -> set[str]:
+        if values:
+            agents.change(tx, "a1", **values)
+        store.put_reporter(tx, Reporter("a1", TEAM, "c1", node, at, at, at), known=True)
+        store.put_scope(tx, Scope("c1", TEAM, at, speaker="a1", speaker_until=at + until * SECOND), known=False)
+        found, _ = proxmox.guest_page(tx, [TEAM], 10, 0, proxmox.GuestFilter(node="pve1", kind="lxc"))
+        assert [one.id for one in found] == ["guest-100", "guest-102", "guest-104"]
+        return reporting_agents.unreported_ids(tx, "guest", found[:2], at)
+
+    assert database.write_now(write) == ({"guest-100", "guest-102"} if mute else set())

@@ -1,0 +1,24 @@
+"""The stream of changes."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.console.live import Watcher, read_changes
+from tests.unit.control.batch_site import PERSON, TEAM
+
+
+async def test_a_change_is_announced_to_its_team_only(fleet: TestClient, now: datetime) -> None:
+    control = fleet.app.state.control
+    watcher = Watcher(control, (await read_changes(control)).position)
+    own, foreign = (control.streams.open("", None, None) for _ in range(2))
+    watcher.add(own, PERSON)
+    watcher.add(foreign, replace(PERSON, roles={"other": "admin"}))
+    await control.database.write(lambda tx: audit.note(tx, "script.add", "x", now, TEAM))
+    await own.ready.wait()
+    assert (len(own.waiting), len(foreign.waiting)) == (1, 0)
+    control.phase = "draining"
+    await watcher.task
+    assert own.closed

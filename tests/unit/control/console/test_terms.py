@@ -1,0 +1,50 @@
+"""Selections, policies and windows in words."""
+
+import pytest
+
+from nanny_ops.control.console import terms
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.window import WindowRequest
+
+
+@pytest.mark.parametrize(
+    ("select", "noun", "text"),
+    [
+        (Select(), "guest", "All guests"),
+        (Select(agents=["pve1"]), "host", "Hosts of agent pve1"),
+        (Select(kinds=["host", "qemu"]), "target", "All hosts and virtual machines"),
+        (Select(kinds=["lxc"], tags=["a", "b"], nodes=["pve1"]), "guest", "Containers with tag a or b on node pve1"),
+        (Select(vmids=[1], ranges=["5-9"], updates="any"), "guest", "Guests with VMID 1 or 5-9 with updates"),
+    ],
+)
+def test_selections(select: Select, noun: str, text: str) -> None:
+    assert (terms.noun(select), terms.selection(select)) == (noun, text)
+
+
+def test_no_field_of_a_selection_is_left_out() -> None:
+    for name in vars(Select()):
+        assert terms.exclusion(Select(**{name: {"kinds": ["lxc"], "updates": "any"}.get(name, ["x"])})), name
+
+
+def test_a_policy_keeps_the_options_that_have_no_words() -> None:
+    policy = PatchTerms(mode="apply", protect="require-snapshot", snapshot_keep=2, exclude=["nginx"])
+    brief = ["Install updates", "no reboot", "snapshot required", "exclude nginx"]
+    assert terms.policy(RolloutTerms(policy=policy), brief=True) == brief
+    assert set(terms.policy(RolloutTerms(policy=policy))) == {*brief, "keep 2 snapshots"}
+
+
+@pytest.mark.parametrize(
+    ("cron", "text"),
+    [
+        ("0 2 * * *", "Every day at 02:00"),
+        ("30 22 * * TUE,thu", "Every Tuesday, Thursday at 22:30"),
+        ("0 2 * * sat#2,sun#2", "The second Saturday, Sunday of each month at 02:00"),
+        ("0 2 * * sat#2,sun", "By the rule 0 2 * * sat#2,sun"),
+        ("0 2 * * sat,sun#2", "By the rule 0 2 * * sat,sun#2"),
+        ("0 2 1 * sat", "By the rule 0 2 1 * sat"),
+    ],
+)
+def test_windows(cron: str, text: str) -> None:
+    assert terms.window(WindowRequest(name="w", cron=cron, duration_seconds=5400)) == f"{text} (UTC), for 1 h 30 min"

@@ -1,0 +1,63 @@
+"""The console without a browser, on the cluster of ``batch_site``."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+from structlog.testing import capture_logs
+
+from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.db.tables import core as tables
+from tests.unit.control.app_fixtures import EMAIL, PASSWORD
+
+
+@pytest.fixture
+def plain_log() -> Iterator[None]:
+    """Keep structlog from drawing the traceback of a template with all its variables, which takes a minute."""
+    with capture_logs():
+        yield
+
+
+@pytest.fixture
+def console(fleet: TestClient, plain_log: None) -> TestClient:
+    """Return a client with the session cookie of an operator."""
+    client = TestClient(fleet.app)
+    signed_in = client.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD}, follow_redirects=False)
+    assert signed_in.status_code == 303
+    return client
+
+
+def csrf_of(client: TestClient, page: str) -> str:
+    """Return the CSRF token of a page."""
+    return re.search(r'name="csrf-token" content="(\w+)"', client.get(page).text)[1]
+
+
+def submit(client: TestClient, page: str, action: str, /, **fields: Any) -> Any:
+    """Send a form of a page."""
+    token = fields.get("csrf") or csrf_of(client, page)
+    return client.post(action, data={"csrf": token, "_page": page, "_form": action, **fields})
+
+
+def sign_in_as(fleet: TestClient, role: str, team: str = teams.DEFAULT) -> TestClient:
+    """Return the console of a new user."""
+    control, form = fleet.app.state.control, {"email": f"{role}@{team}.example.com", "password": PASSWORD}
+
+    def add(tx: Any) -> None:
+        user = people.add(tx, form["email"], role, people.hash_password(PASSWORD), control.clock())
+        if team != teams.DEFAULT:
+            tx.connection.execute(tables.teams.insert().values(id=team, name=team, created_at=0))
+            tx.connection.execute(tables.memberships.delete().where(tables.memberships.c.user_id == user.id))
+            teams.join(tx, user.id, team, role)
+
+    control.database.write_now(add)
+    client = TestClient(fleet.app)
+    assert client.post("/console/sign-in", data=form).url.path == "/console"
+    return client
+
+
+def place_patch(fleet: TestClient, mode: str = "dry-run") -> str:
+    """Order a patch of web1 and return its id."""
+    return fleet.post("/api/patches", json={"agent_id": "a1", "vmid": 100, "mode": mode}).json()["id"]

@@ -1,0 +1,27 @@
+"""Which teams have changed."""
+
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events.store import live_store as live
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.activity.test_order_history import add_ended
+from tests.unit.control.batch_site import TEAM, build
+
+
+def test_changes_progress_and_silence(database: Database, now: datetime) -> None:
+    build(database, now)
+    database.write_now(lambda tx: agents.change(tx, "a1", last_seen=micros(now)))
+    position, _ = database.read_now(lambda tx: live.after(tx, (), micros(now)))
+
+    def teams(at: datetime) -> dict[str, bool]:
+        return database.read_now(lambda tx: live.after(tx, position, micros(at))).teams
+
+    assert teams(now) == {}
+    assert teams(now + timedelta(hours=1)) == {"": True}
+    database.write_now(lambda tx: audit.note(tx, "log.read", "x", now, TEAM))
+    assert teams(now) == {TEAM: False}
+    add_ended(database, now, "failed")
+    assert teams(now) == {TEAM: True}

@@ -1,0 +1,41 @@
+"""Finding guests."""
+
+from datetime import datetime
+
+import pytest
+
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.batch_site import PERSON, TEAM, build
+
+
+def test_words_and_filters(database: Database, now: datetime) -> None:
+    build(database, now)
+    entries = database.read_now(lambda tx: guest_search.load(tx, PERSON, now))
+
+    def names(**query: str) -> list[str]:
+        return [entry.guest.name for entry in guest_search.find(entries, guest_search.GuestQuery(**query))]
+
+    assert names(q=" WEB  pve2") == names(q="shop") == names(q="101") == ["web2"]
+    assert names(tag="Web", cluster="lab") == ["web1", "web2"]
+    assert names(tag="we") == names(cluster="other") == names(q="old") == names(updates="up_to_date") == []
+    assert names(node="pve1", sort="name") == ["base", "db1", "vm1", "web1"]
+    assert names(distribution="unknown") == ["vm1"]
+    assert names(status="unknown") == ["dark"]
+    assert "base" not in names(updates="unknown")
+    assert guest_search.choices(entries, guest_search.GuestQuery(tag="gone"))["tag"] == ["db", "gone", "prod", "web"]
+
+
+@pytest.mark.parametrize(("status", "distribution"), [("active", "alpine"), ("revoked", "debian")])
+def test_rating_later_gives_the_same_guests(database: Database, now: datetime, status: str, distribution: str) -> None:
+    build(database, now)
+    checked = Upkeep("c1", "lxc:100", TEAM, micros(now), agent_id="a1", body={"system": {"id": "alpine"}})
+    database.write_now(lambda tx: (upkeep.put(tx, checked), agents.change(tx, "a1", status=status)))
+    plain = database.read_now(lambda tx: guest_search.load(tx, PERSON, now, rated=False))
+    assert (plain[0].distribution, plain[0].updates) == (distribution, "unknown")
+    rated = database.read_now(lambda tx: guest_search.load(tx, PERSON, now))
+    assert database.read_now(lambda tx: guest_search.rate(tx, plain, now)) == rated

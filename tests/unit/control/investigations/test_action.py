@@ -1,0 +1,96 @@
+"""An action of a site's rule runs only after an approval and a second check."""
+
+from functools import partial
+
+import pytest
+
+from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.sessions import as_person
+from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.protocol.investigation import ProposedAction
+from tests.fakes.model import machine_output
+from tests.unit.control.investigations.site import AGENT, Site
+
+NO_INODES = {"output": "4096 1000 900 900 500 0\n"}
+RULE = """
+[site-disk]
+title = "{mount} needs attention"
+probe = "disk_space"
+symptom = { used = [">=", 0.9] }
+for = [{ weight = 9, say = "{used} is used" }]
+beats = ["disk-full"]
+plan = [
+  { do = "Restart.", action = "service_restart", argument = "app.service" },
+  { do = "Reboot.", action = "reboot" },
+  { do = "Patch.", action = "patch" },
+  { do = "Gather facts.", action = "playbook", argument = "facts" },
+]
+"""
+
+
+@pytest.fixture
+def operator(site: Site) -> Person:
+    (site.folder / "site.toml").write_text(RULE)
+    site.configure(rule_dir=site.folder)
+    return account(site, "operator")
+
+
+def account(site: Site, role: str) -> Person:
+    return site.write(lambda tx: as_person(tx, people.add(tx, f"{role}@example.com", role, "hash", site.now)))
+
+
+def approve(site: Site, person: Person, key: str, number: int) -> ProposedAction:
+    return site.write(lambda tx: site.investigator.approvals.approve(tx, person, key, number, site.now))
+
+
+async def test_a_confirmed_action_is_ordered_once(site: Site, operator: Person) -> None:
+    key = (await site.run(site.place(vmid=100))).id
+    for number, kind in enumerate(("restart", "reboot", "patch"), 1):
+        action = approve(site, operator, key, number)
+        assert (approve(site, operator, key, number), site.orders(kind)) == (action, [])
+        await site.run(action.check_id)
+        action, [placed] = approve(site, operator, key, number), site.orders(kind)
+        assert (action.order_id, placed.target, placed.created_by) == (placed.id, "lxc:100", operator.id)
+    assert site.orders("restart")[0].request["unit"] == "app.service"
+
+
+async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site, operator: Person) -> None:
+    key, admin = (await site.run()).id, account(site, "admin")
+    refused = [
+        (operator, 4, Forbidden),
+        (admin, 4, Conflict),
+        (admin, 5, NotFound),
+        (account(site, "viewer"), 1, Forbidden),
+    ]
+    for person, number, error in refused:
+        with pytest.raises(error):
+            approve(site, person, key, number)
+    site.write(lambda tx: agents.change(tx, AGENT.id, primary_ip="192.0.2.5"))
+    await site.run(approve(site, admin, key, 4).check_id)
+    [run] = site.orders("playbook")
+    assert (site.get(key).actions[3].order_id, run.request["limit"]) == (run.id, ["pve1"])
+
+
+async def test_an_unconfirmed_action_is_dropped(site: Site, operator: Person) -> None:
+    key = (await site.run()).id
+    check = approve(site, operator, key, 2).check_id
+    site.write(lambda tx: order.cancel(tx, operator, check, site.now))
+    assert "did not complete" in site.get(key).actions[1].reason
+
+    site.machine = partial(machine_output, full=False)
+    await site.run(approve(site, operator, key, 2).check_id)
+    assert "The check is incomplete" in site.get(key).actions[1].reason
+
+    site.machine = lambda command: machine_output(command) | (NO_INODES if "stat -f " in command else {})
+    await site.run(approve(site, operator, key, 2).check_id)
+    assert "does not propose" in site.get(key).actions[1].reason
+
+    site.machine, check = machine_output, approve(site, operator, key, 2).check_id
+    site.write(lambda tx: users.change(tx, operator.id, disabled=True))
+    await site.run(check)
+    assert "disabled" in site.get(key).actions[1].reason
+    assert (site.get(key).actions[1].state, site.orders("reboot")) == ("dropped", [])

@@ -1,0 +1,35 @@
+"""Recent changes are those of the target and its node."""
+
+from datetime import timedelta
+from typing import Any
+
+from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.investigations import context
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.investigations.site import Site
+
+
+async def test_only_relevant_changes_are_in_the_diagnosis(site: Site) -> None:
+    def happen(kind: str, target: str, detail: dict[str, Any], cluster: str = "c1", days: int = 0) -> None:
+        place, at = change.Place(TEAM, cluster, cluster, ""), micros(site.now - timedelta(days=days))
+        site.write(lambda tx: change.emit(tx, place, [change.Change(kind, target, node="pve1", detail=detail)], at))
+
+    happen("guest.started", "lxc/100", {}, days=8)
+    happen("guest.started", "lxc/100", {}, cluster="other")
+    happen("guest.started", "lxc/101", {})
+    happen("patch.ended", "lxc/100", {"mode": "dry-run", "outcome": "ok"})
+    happen("reboot.ended", "node/pve1", {"outcome": "ok"}, days=2)
+    happen("guest.migrated", "lxc/100", {"from": "pve2", "to": "pve1"}, days=1)
+    happen("guest.resized", "lxc/100", {"memory_mb": {"from": 4096, "to": 512}})
+    assert (await site.run(site.place(vmid=100))).diagnosis.recent_changes == [
+        "2026-01-31 02:00 UTC lxc/100: resized memory_mb from 4096 to 512",
+        "2026-01-30 02:00 UTC lxc/100: migrated from pve2 to pve1",
+        "2026-01-29 02:00 UTC node/pve1: reboot ok",
+    ]
+
+
+def test_facts_have_their_age(site: Site) -> None:
+    operation = site.transcript(site.place(vmid=100)).operation
+    facts = site.write(lambda tx: context.system_context(tx, operation, site.now + timedelta(minutes=2)))["facts"]
+    assert (facts["name"], facts["age_seconds"]) == ("web1", 120)

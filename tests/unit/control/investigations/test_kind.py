@@ -1,0 +1,58 @@
+"""Investigations as orders: their targets, who is sent them, and their expiry."""
+
+import pytest
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
+from nanny_ops.protocol.diagnosis import Scope
+from nanny_ops.protocol.investigation import InvestigationReport, InvestigationRequest
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.investigations.site import AGENT, Site
+
+OWN = InvestigationRequest(agent_id=AGENT.id, issue="It is slow\0 today")
+
+
+def test_only_what_others_ask_for_is_sent(site: Site) -> None:
+    own, placed = site.write(lambda tx: investigation.create_own(tx, AGENT, OWN, site.now)), site.place()
+    assert [event.payload["record"]["id"] for event in site.write(lambda tx: events.after(tx, 0, 10))] == [placed]
+    assert [item.record["id"] for item in site.write(lambda tx: operations.open_for(tx, AGENT))] == [placed]
+    assert "\0" not in site.get(own.id).issue
+
+
+def test_an_agent_speaks_for_itself_only(site: Site) -> None:
+    with pytest.raises(Forbidden):
+        site.write(lambda tx: investigation.create_own(tx, HostAgent("a2", TEAM, "pve2"), OWN, site.now))
+
+
+def test_the_target_fixes_the_scope(site: Site) -> None:
+    records = [
+        investigation.KIND.to_record(site.transcript(site.place(vmid=vmid)).operation) for vmid in ("", 100, 106)
+    ]
+    assert [record.scope for record in records] == [
+        Scope(),
+        Scope(type="container", vmid=100),
+        Scope(type="vm", vmid=106),
+    ]
+
+
+def test_impossible_requests_reach_no_machine(site: Site) -> None:
+    cases = {
+        "is stopped": {"vmid": 102}, "is gone": {"vmid": 103}, "template": {"vmid": 104}, "runs on pve2": {"vmid": 101},
+        "update it": {"vmid": 101, "agent_id": "a2"}, "describe the problem": {"issue": " " * 20},
+    }  # fmt: skip
+    for message, fields in cases.items():
+        with pytest.raises((Conflict, ValidationFailed), match=message):
+            site.place(**fields)
+    assert site.orders() == []
+
+
+async def test_one_that_is_not_started_in_time_expires(site: Site) -> None:
+    key = site.place()
+    site.now += investigation.KIND.lifetime
+    with pytest.raises(Conflict, match="expired"):
+        await site.turn(key)
+    late, new = site.write(lambda tx: investigation.report(tx, AGENT, key, InvestigationReport(), site.now))
+    assert (late.status, new) == ("expired", False)

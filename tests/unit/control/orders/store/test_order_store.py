@@ -1,0 +1,153 @@
+"""Two control planes on one database decide about one row one after the other."""
+
+import asyncio
+import threading
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from typing import Any
+
+import pytest
+from sqlalchemy import Engine, event
+
+from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.agents import enrollment
+from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import enrollment_store as codes
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.enrollment import DeviceAuthStart
+from nanny_ops.protocol.operation import Status
+
+
+@pytest.fixture
+def other(database: Database) -> Iterator[Database]:
+    """Return what a second control plane has open."""
+    opened = Database(database.url)
+    opened.start()
+    yield opened
+    opened.close()
+
+
+def placed(tx: Tx, at: int) -> None:
+    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
+    agents.add(tx, row)
+    asked = {"mode": "apply", "timeout_seconds": 1}
+    operations.create(
+        tx,
+        store.Operation(
+            "patch-1", teams.DEFAULT, "agent-1", "patch", "running", "host", asked, "user-1", at, at, at + 10**9
+        ),
+    )
+
+
+async def both(first: Database, second: Database, step: Callable[[Tx, Callable[[], None]], Any]) -> list[Any]:
+    """Run a step in both; the first waits between looking and deciding until the second had time to look, too."""
+    looked, decided = threading.Event(), threading.Event()
+
+    def slow() -> None:
+        looked.set()
+        decided.wait(0.5)
+
+    one = asyncio.ensure_future(first.write(lambda tx: step(tx, slow)))
+    await asyncio.to_thread(looked.wait, 5)
+    two = asyncio.ensure_future(second.write(lambda tx: step(tx, decided.set)))
+    return await asyncio.gather(one, two, return_exceptions=True)
+
+
+async def test_a_cancel_and_a_result_at_once_do_not_both_end_an_order(
+    database: Database, other: Database, now: datetime
+) -> None:
+    await database.write(lambda tx: placed(tx, micros(now)))
+
+    def end(tx: Tx, pause: Callable[[], None]) -> Any:
+        found = store.of_agent(tx, "patch-1", "agent-1")
+        pause()
+        assert found is not None
+        return operations.move(tx, found, Status.COMPLETED, now)
+
+    results = await both(database, other, end)
+    assert [isinstance(result, Conflict) for result in results] == [False, True]
+
+
+async def test_two_sweeps_at_once_expire_an_order_once(database: Database, other: Database, now: datetime) -> None:
+    await database.write(lambda tx: placed(tx, micros(now) - 10**10))
+
+    def sweep(tx: Tx, pause: Callable[[], None]) -> int:
+        found = store.overdue(tx, micros(now), 10)
+        pause()
+        return len([operations.move(tx, each, Status.EXPIRED, now) for each in found])
+
+    assert sum(await both(database, other, sweep)) == 1
+
+
+async def test_a_device_code_is_used_once_whoever_is_asked(database: Database, other: Database, now: datetime) -> None:
+    started = await database.write(lambda tx: enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now))
+
+    def use(tx: Tx, pause: Callable[[], None]) -> bool:
+        found = codes.code_by_user(tx, started.user_code)
+        pause()
+        assert found is not None
+        codes.change_code(tx, found.device_hash, status="used")
+        return found.status == "pending"
+
+    assert await both(database, other, use) == [True, False]
+
+
+async def test_orders_that_wait_for_each_other_are_tried_again(
+    database: Database, other: Database, now: datetime
+) -> None:
+    """Each holds one code and asks for the other's: PostgreSQL undoes one of both, which then finds its way."""
+    started = [
+        await database.write(lambda tx: enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now)) for _ in range(2)
+    ]
+    first, second = (code.user_code for code in started)
+    meet = threading.Barrier(2)
+
+    def crossing(one: str, two: str) -> Callable[[Tx], str]:
+        waits = iter([True])
+
+        def run(tx: Tx) -> str:
+            codes.code_by_user(tx, one)
+            if next(waits, False) and not database.sqlite:
+                meet.wait(60)
+            found = codes.code_by_user(tx, two)
+            return "" if found is None else found.user_code
+
+        return run
+
+    results = await asyncio.gather(
+        database.write(crossing(first, second)), other.write(crossing(second, first)), return_exceptions=True
+    )
+    assert results == [second, first]
+
+
+async def test_the_beginning_of_an_id_finds_it(database: Database, now: datetime) -> None:
+    await database.write(lambda tx: placed(tx, micros(now)))
+
+    def found(typed: str) -> tuple[list[str], int]:
+        rows, total = database.read_now(lambda tx: store.page(tx, "patch", [teams.DEFAULT], 10, 0, id=typed))
+        return [row.id for row in rows], total
+
+    assert [found(typed)[1] for typed in ("", "pat", "patch-1", "1", "patch-2", "2", "atch-1", "%", "_")] == (
+        [1, 1, 1, 1, 0, 0, 0, 0, 0]
+    )
+    assert found("1") == (["patch-1"], 1)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_page_of_all_kinds_does_not_read_every_order(database: Database) -> None:
+    statements: list[tuple[str, Any]] = []
+
+    def note(_connection: Any, _cursor: Any, statement: str, parameters: Any, *_more: Any) -> None:
+        statements.append((statement, parameters))
+
+    event.listen(Engine, "before_cursor_execute", note)
+    database.read_now(lambda tx: store.page(tx, None, [teams.DEFAULT], 50, 0))
+    event.remove(Engine, "before_cursor_execute", note)
+    [page] = [(statement, parameters) for statement, parameters in statements if "LIMIT" in statement]
+    with database.engine.connect() as connection:
+        plan = connection.exec_driver_sql(f"EXPLAIN QUERY PLAN {page[0]}", page[1]).all()
+    assert "ix_operations_team_id_created_at" in str(plan)

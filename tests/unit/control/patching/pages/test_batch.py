@@ -1,0 +1,45 @@
+"""From a dry run to the patch as shown."""
+
+from fastapi.testclient import TestClient
+
+from tests.console_site import Reporter
+from tests.unit.control.console_fixtures import submit
+
+
+def test_only_what_was_reviewed_is_ordered(console: TestClient, fleet: TestClient) -> None:
+    path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
+    (dry,) = fleet.get("/api/patches").json()["items"]
+
+    def apply(**fields: object) -> str:
+        return submit(
+            console, path, f"{path}/review", **{"step": "apply", "protect": "none", "seen": 1, "key": "k", **fields}
+        ).text
+
+    assert "Wait for its end" in apply()
+    Reporter(fleet).finish(dry["id"], "curl", "zlib")
+    assert "changed the exclusions" in apply(skip="curl")
+    assert "changed the exclusions" in apply(security_only="true")
+    assert "Another result has arrived" in apply(seen=0)
+    assert "Patch of 1 guest" in apply()
+    assert "Patch of 1 guest" in apply()
+    (patch,) = [row for row in fleet.get("/api/patches").json()["items"] if row["mode"] == "apply"]
+    assert (patch["as_shown"], patch["only"]) == (dry["id"], ["curl", "zlib"])
+    submit(console, "/console/batches", f"/console/batches/{patch['batch_id']}/cancel")
+    assert "1 cancelled" in console.get("/console/batches").text
+
+
+def test_a_useless_selection_orders_nothing(console: TestClient, fleet: TestClient) -> None:
+    assert "Select at least one guest." in submit(console, "/console/guests", "/console/batches").text
+    assert "base: It is a template" in submit(console, "/console/guests", "/console/batches", guest="guest-104").text
+    assert fleet.get("/api/patch-batches").json()["total"] == 0
+
+
+def test_a_dry_run_of_a_host(console: TestClient, fleet: TestClient) -> None:
+    submit(console, "/console/agents/a1", "/console/batches", agent_id="a1")
+    assert [(row["agent_id"], row["target"]) for row in fleet.get("/api/patches").json()["items"]] == [("a1", "host")]
+
+
+def test_the_review_has_the_forecast(console: TestClient, fleet: TestClient) -> None:
+    path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
+    Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "curl")
+    assert "web1: The privileges of jobs on pve1 are unknown." in console.get(path).text

@@ -1,0 +1,22 @@
+"""Finding the patches that ran without their protection."""
+
+from nanny_ops.control.patching.store import unprotected_store as unprotected
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.patch_report import Protection
+from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
+from tests.unit.control.rollouts.site import sim
+
+__all__ = ["sim"]
+
+
+def test_by_parent_team_and_time(sim: SimulatedFleet) -> None:
+    sim.machines["db"].protection = Protection(why_not="No space.")
+    key, began = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"}), micros(sim.now)
+    sim.run()
+    found = sim.database.read_now(lambda tx: unprotected.of_parents(tx, [key, "other"]))
+    assert ([order.request["name"] for order in found[key]], found["other"]) == (["db"], [])
+
+    def recent(team: str, since: int) -> int:
+        return len(sim.database.read_now(lambda tx: unprotected.recent(tx, [team], since, 5)))
+
+    assert (recent(TEAM, began), recent("other", began), recent(TEAM, micros(sim.now))) == (1, 0, 0)

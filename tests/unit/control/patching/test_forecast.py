@@ -1,0 +1,194 @@
+"""What will not work is said before the night, in the same words everywhere."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from sqlalchemy import update
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import query as agent_query
+from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.patching import forecast
+from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
+from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.protocol.feature import ANNOUNCED, BACKUP_FALLBACK
+from nanny_ops.protocol.policy import JOB_PRIVILEGES, JobToken, PolicyReport
+from nanny_ops.protocol.rollout import PlannedTarget
+from tests.fakes.simulated_fleet import PERSON, TEAM, request
+from tests.unit.control.schedules.site import ScheduledFleet, night
+
+__all__ = ["night"]
+PREFER = {"mode": "apply", "protect": "prefer-snapshot"}
+INSTEAD = PREFER | {"backup_storage": "nas"}
+ROOT = {"rootfs": "pool:subvol-100-disk-0"}
+BOUND = ROOT | {"mp0": "/mnt/share,mp=/srv"}
+MISSING = JobToken(state="missing")
+
+
+def token(*without: str) -> JobToken:
+    held = [name for name in JOB_PRIVILEGES if name not in without]
+    return JobToken(state="known", privileges={"/vms": held, "/storage": held})
+
+
+def tell(fleet: ScheduledFleet, **fields: Any) -> None:
+    """Report a policy of pve1, by default one with which everything works."""
+    usual = PolicyReport(file="/policy.toml", operations=["patch", "reboot", "prune"], job_token=token())
+    agent = HostAgent("pve1", TEAM, "pve1")
+    fleet.database.write_now(lambda tx: policy.ingest(tx, agent, replace(usual, **fields), fleet.now))
+
+
+@pytest.fixture
+def node(night: ScheduledFleet) -> ScheduledFleet:
+    rows = [
+        storage.Storage(
+            name, TEAM, "lab", "lab", "pve1", name, kind, "available", False, content, 0, size, "pve1", 0, 0
+        )
+        for name, kind, content, size in (
+            ("pool", "zfspool", "rootdir", 2**40),
+            ("full", "zfspool", "rootdir", 2**20),
+            ("nas", "nfs", "backup,rootdir", 2**40),
+        )
+    ]
+    night.database.write_now(lambda tx: storage.put(tx, rows, []))
+    for name in ("web1", "web2"):
+        night.report(name, body=ROOT)
+    tell(night)
+    return night
+
+
+def warnings(fleet: ScheduledFleet) -> list[str]:
+    shown = fleet.show()
+    return fleet.database.read_now(lambda tx: schedule_forecast.of_schedule(tx, shown, fleet.now))
+
+
+def planned(fleet: ScheduledFleet, **fields: Any) -> PlannedTarget:
+    wanted = request(select={"names": ["web1"]}, **fields)
+    return fleet.database.read_now(lambda tx: rollout.preview(tx, PERSON, wanted, fleet.now)).rings[0].targets[0]
+
+
+def test_a_schedule_warns_as_soon_as_its_node_changes(node: ScheduledFleet) -> None:
+    node.add(policy=PREFER, reboot="if-required")
+    assert warnings(node) == []
+    tell(node, operations=["patch", "investigation"], job_token=MISSING)
+    no_token, no_reboot = warnings(node)
+    assert no_token.startswith("web1, web2: Its node has no API token for jobs")
+    assert no_token.endswith(UNPROTECTED)
+    assert no_reboot.endswith('Add "reboot" to operations in /policy.toml.')
+    target = planned(node, policy=PREFER, reboot="if-required")
+    assert [f"web1, web2: {text}" for text in (target.protection_gap, target.warning)] == [no_token, no_reboot]
+    assert target.protection == "none"
+
+
+@pytest.mark.parametrize(
+    ("reported", "terms", "says"),
+    [
+        ({"job_token": None}, {"policy": PREFER}, "privileges of jobs on pve1 are unknown"),
+        ({"job_token": token("VM.Snapshot")}, {"policy": PREFER}, "lacks VM.Snapshot"),
+        ({"job_token": MISSING}, {"policy": PREFER | {"protect": "require-backup"}}, NOT_PATCHED),
+        (
+            {"job_token": token("VM.PowerMgmt")},
+            {"policy": PREFER | {"probes": [{"kind": "tcp", "port": 80}]}},
+            "rollback",
+        ),
+        ({"operations": ["patch"]}, {"policy": PREFER}, "does not allow prune"),
+        ({"modes": ["dry-run"]}, {}, "does not allow the mode apply"),
+        ({"targets": ["100"]}, {}, "web2: The local policy of pve1 does not allow the target 101"),
+        ({"times": ["mon-fri 02:00-06:00"], "time_zone": "UTC"}, {}, "nothing begin on Sat 2026-01-31 at 03:00"),
+        ({"times": ["02:00-06:00"]}, {}, "zone is unknown"),
+        ({"signatures": "offline"}, {}, "requires 1 offline signature"),
+        ({}, {"offline": True}, "offline_windows"),
+        ({}, {"maintenance": {}, "select": {"kinds": ["host"]}}, "does not allow drain"),
+        ({}, {"policy": {"mode": "apply", "backup_storage": "nas"}}, "has no effect"),
+    ],
+)
+def test_what_a_node_will_not_do(
+    node: ScheduledFleet, reported: dict[str, Any], terms: dict[str, Any], says: str
+) -> None:
+    node.add(**terms)
+    tell(node, **reported)
+    (warning,) = warnings(node)
+    assert says in warning
+
+
+def test_times_are_those_of_the_node_and_of_the_window(node: ScheduledFleet) -> None:
+    node.report("pve1", body={"timezone": "Europe/Berlin"})
+    tell(node, times=["04:00-06:00"])
+    assert planned(node, window="night").warning == ""
+    assert "at 03:00" in planned(node).warning
+
+
+def test_a_policy_that_was_never_reported_is_unknown(night: ScheduledFleet) -> None:
+    assert "policy of pve1 is unknown" in planned(night, reboot="always").warning
+
+
+def test_a_virtual_machine_needs_the_token_for_any_patch(node: ScheduledFleet) -> None:
+    node.report("web1", kind="qemu", body={"guest_agent": {"os_id": "debian"}})
+    tell(node, job_token=MISSING)
+    assert "virtual machine cannot be patched" in planned(node).warning
+
+
+def test_a_selection_that_became_empty(node: ScheduledFleet) -> None:
+    node.add(select={"names": ["web1"]})
+    node.report("web1", gone_at=1)
+    assert warnings(node) == [schedule_forecast.NO_TARGET]
+
+
+@pytest.mark.parametrize(
+    ("body", "terms", "protection", "says"),
+    [
+        (ROOT, INSTEAD, "snapshot", ""),
+        (BOUND, PREFER, "none", f"mp0 is a bind mount or a device, which has no snapshots. {UNPROTECTED}"),
+        (BOUND, INSTEAD, "backup", "The data of mp0 (/srv) is not in the backup."),
+        (BOUND, INSTEAD | {"backup_storage": "pool"}, "none", "The storage pool takes no backups."),
+        (BOUND, INSTEAD | {"backup_storage": "naz"}, "none", "Its node reports no storage naz."),
+        (BOUND, INSTEAD | {"protect": "require-snapshot"}, "none", NOT_PATCHED),
+        ({"rootfs": "nas:100/disk.raw"}, PREFER, "none", "has no snapshots of raw volumes"),
+        ({"rootfs": "full:subvol-100-disk-0"}, PREFER, "snapshot", "less than the 1 GiB"),
+    ],
+)
+def test_the_storages_decide(
+    node: ScheduledFleet, body: dict[str, str], terms: dict[str, str], protection: str, says: str
+) -> None:
+    node.report("web1", body=body)
+    target = planned(node, policy=terms)
+    text = target.protection_gap + target.warning
+    assert target.protection == protection
+    assert says in text if says else not text
+
+
+def test_an_older_agent_makes_no_backup_instead(node: ScheduledFleet) -> None:
+    node.report("web1", body=BOUND)
+    older = update(tables.agents).values(features=[name for name in ANNOUNCED if name != BACKUP_FALLBACK])
+    node.database.write_now(lambda tx: tx.connection.execute(older))
+    assert "makes no backup instead" in planned(node, policy=INSTEAD).protection_gap
+
+
+def test_the_agent_is_asked_again_only_about_what_its_owner_may_have_mended(node: ScheduledFleet) -> None:
+    node.add(policy=PREFER)
+    node.report("web1", body=BOUND)
+    for job_token, asked in ((token(), set()), (MISSING, {"pve1"}), (token("VM.Snapshot"), {"pve1"})):
+        tell(node, job_token=job_token)
+        with agent_query.recording() as noted:
+            assert warnings(node)
+        assert set(noted.forbidden) == asked
+
+
+def test_a_list_of_warnings_is_bounded(node: ScheduledFleet) -> None:
+    node.add_cluster("big", [f"big{number}" for number in range(25)], {f"app{number}": "web" for number in range(25)})
+    node.add(reboot="always")
+    assert warnings(node)[forecast.MAX_WARNINGS :] == ["5 more warnings."]
+
+
+def test_the_hash_follows_the_disks_and_not_the_token(node: ScheduledFleet) -> None:
+    def digest() -> str:
+        return node.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(policy=PREFER), node.now)).hash
+
+    approved = digest()
+    tell(node, job_token=MISSING)
+    assert digest() == approved
+    node.report("web1", body=BOUND)
+    assert digest() != approved

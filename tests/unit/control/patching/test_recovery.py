@@ -1,0 +1,126 @@
+"""Lost orders are taken back from their agents."""
+
+import copy
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+from sqlalchemy import select
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders.order_kind import find, record_of
+from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.patching import recovery
+from nanny_ops.errors import Forbidden, ValidationFailed
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.reboot import RebootResult
+from nanny_ops.protocol.recovery import KnownOrders, RecoveredOrder
+from tests.unit.control import batch_site
+from tests.unit.control.schedules.site import ScheduledFleet, night
+
+__all__ = ["night"]
+AGENT = HostAgent("a1", batch_site.TEAM, "pve1")
+COMMON = {"id": "lost-1", "agent_id": "a1", "status": "pending", "timeout_seconds": 600}
+GUEST = {"lxc_id": "lxc-100", "vmid": "100", "target": "lxc:100"}
+SCRIPT = {"script_id": "gone-1", "script_url": ""}
+STAMPS = dict.fromkeys(("requested_at", "acknowledged_at", "completed_at", "error_message"), "")
+GENERIC = {**SCRIPT, "target": "host", "vmid": "", "args": [], "created_at": "", "expires_at": ""}
+RECORDS: dict[str, dict[str, Any]] = {
+    "patch": {**GUEST, **SCRIPT, "mode": "apply", "protect": "require-snapshot", "probes": [{"kind": "load"}]},
+    "reboot": {**GUEST, **STAMPS, "reason": "new libc"},
+    "prune": {**GUEST, "snapshots": [{"name": "nanny-1", "operation_id": "patch-1"}]},
+    "update": {"release_id": "r", "version": "1", "sha256": "0" * 64, "size": 1, "url": ""},
+    "restart": {**GENERIC, "spec": {"unit": "cron", "timeout_seconds": 600}},
+    "drain": {**GENERIC, "spec": {"action": "restore", "timeout_seconds": 600}},
+}
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Database:
+    batch_site.build(database, now)
+    return database
+
+
+def recover(tx: Tx, now: datetime, kind: str = "reboot", agent: HostAgent = AGENT, **fields: Any) -> None:
+    record = {**COMMON, **RECORDS.get(kind, {}), "kind": kind, **fields}
+    began, ended = (stamp(now - timedelta(minutes=minutes)) for minutes in (61, 60))
+    recovery.recover(
+        tx, agent, "lost-1", RecoveredOrder(record=record, claim="c", started_at=began, finished_at=ended), now
+    )
+
+
+@pytest.mark.parametrize("kind", sorted(recovery.KINDS))
+def test_every_kind_is_recorded_and_can_be_shown(site: Database, now: datetime, kind: str) -> None:
+    site.write_now(lambda tx: recover(tx, now, kind))
+    found = site.read_now(lambda tx: store.find(tx, "lost-1"))
+    assert found is not None
+    assert (find(kind).to_response(found).status, record_of(found)["kind"]) == ("running", kind)
+
+
+def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Database, now: datetime) -> None:
+    for _ in range(2):
+        site.write_now(lambda tx: recover(tx, now))
+    result = RebootResult(outcome="ok", before="a", after="b", claim="c")
+    ended, _ = site.write_now(lambda tx: order.end(tx, AGENT, "lost-1", result, now))
+    shown = find("reboot").to_response(ended)
+    assert (shown.acknowledged_at, shown.finished_at) == tuple(stamp(now - timedelta(minutes=m)) for m in (61, 60))
+    actions = select(tables.audit.c.action).order_by(tables.audit.c.seq)
+    logged = site.read_now(lambda tx: tx.connection.execute(actions).scalars().all())
+    assert logged == ["reboot.create", "order.recover", "reboot.end"]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"kind": "rollout"},
+        {"agent_id": "a2"},
+        {"id": "other"},
+        {"target": "fleet"},
+        {"reason": "a\0b"},
+        {"reason": "\ud800"},
+        {"reason": 5},
+        {"timeout_seconds": 10**20},
+    ],
+)
+def test_an_invalid_record_is_refused(site: Database, now: datetime, fields: dict[str, Any]) -> None:
+    with pytest.raises(ValidationFailed, match="record: "):
+        site.write_now(lambda tx: recover(tx, now, **fields))
+
+
+def test_the_order_of_another_agent_is_not_taken_over(site: Database, now: datetime) -> None:
+    site.write_now(lambda tx: recover(tx, now))
+    other = HostAgent("a2", batch_site.TEAM, "pve2")
+    with pytest.raises(Forbidden):
+        site.write_now(lambda tx: recover(tx, now, agent=other, agent_id="a2"))
+    known = KnownOrders(orders={"lost-1": stamp(now)})
+    assert site.read_now(lambda tx: recovery.find_lost(tx, other, known, 0, now)) == []
+
+
+def test_what_retention_has_deleted_is_not_lost(site: Database, now: datetime) -> None:
+    known = KnownOrders(orders={"new": stamp(now), "old": stamp(now - timedelta(days=8))})
+    assert site.read_now(lambda tx: recovery.find_lost(tx, AGENT, known, 7, now)) == ["new"]
+    assert site.read_now(lambda tx: recovery.find_lost(tx, AGENT, known, 0, now)) == ["new", "old"]
+
+
+def test_a_window_that_is_played_again_sends_the_same_orders(night: ScheduledFleet, now: datetime) -> None:
+    night.add(reboot="always")
+    played = []
+
+    class Restored(Exception):
+        """Ends the transaction without a commit."""
+
+    def play(tx: Tx) -> None:
+        fleet = copy.copy(night)
+        fleet.jobs, fleet._timers, fleet._ask_at, fleet.now = [], [], {}, now + timedelta(hours=1)
+        while (following := fleet._moment(tx)) <= now + timedelta(hours=2):
+            fleet.now = max(fleet.now, following)
+        played.append({job.order.id: job.kind for job in fleet.jobs})
+        raise Restored
+
+    for _ in range(2):
+        with pytest.raises(Restored):
+            night.database.write_now(play)
+    assert (played[0], set(played[0].values())) == (played[1], {"apply", "reboot"})

@@ -1,0 +1,53 @@
+"""A patch without the protection that it asked for succeeds, and no summary hides that."""
+
+import pytest
+
+from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.patch_report import Protection
+from tests.unit.control.notifications.conftest import Site, site
+from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
+
+__all__ = ["night", "site"]
+PREFER = {"mode": "apply", "protect": "prefer-snapshot"}
+BARE = Protection(why_not="Bind mounts prevent it: mp0.")
+
+
+def test_a_rollout_names_the_target_even_after_its_reboot(
+    night: ScheduledFleet, capsys: pytest.CaptureFixture[str]
+) -> None:
+    night.machines["web2"].protection = BARE
+    key = night.start(policy=PREFER, reboot="always")
+    night.run()
+    rollout, targets = night.get(key), night.targets(key)
+    assert (rollout.outcome, rollout.unprotected) == ("ok", 1)
+    assert rollout.reason == "3 succeeded. Patched without a snapshot or backup: web2."
+    assert [target.unprotected for target in targets.values()] == ["", BARE.why_not, ""]
+    rollout_view.show_targets(rollout, [targets["web2"]])
+    assert "succeeded, unprotected" in capsys.readouterr().out
+
+
+def test_the_messages_of_a_night_are_warnings(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["failures", "digest"])
+    night.machines["web2"].protection = BARE
+    night.add(policy=PREFER)
+    night.run(DAY)
+    patch, rollout, digest = site.queued()
+    assert {item["severity"] for item in (patch, rollout, digest)} == {"warning"}
+    assert patch["title"] == "web2 on pve1: patch ended (ok, without protection)"
+    assert rollout["title"] == "web: rollout ended (ok, without protection)"
+    assert digest["data"]["counts"] == {"succeeded": 1, "patched without protection": 1}
+    assert BARE.why_not in digest["body"]
+    assert night.runs()[0].result == "ok, 1 unprotected"
+
+
+def test_a_patch_that_changed_nothing_needed_none(night: ScheduledFleet) -> None:
+    machine = night.machines["web2"]
+    machine.protection, machine.outcome, machine.packages = BARE, "nothing_to_do", {}
+    key = night.start(policy=PREFER)
+    night.run()
+    assert (night.get(key).unprotected, night.get(key).reason) == (0, "3 succeeded.")
+
+
+def test_many_names_are_counted() -> None:
+    assert join_names("abcdefg") == "a, b, c, d, e and 2 more"

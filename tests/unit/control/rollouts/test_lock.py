@@ -1,0 +1,106 @@
+"""A guest that is locked by its backup holds nobody up, and fails nothing."""
+
+from dataclasses import replace
+
+import pytest
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.rollouts import action as rollout_action
+from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.protocol.patch import ResultMetadata
+from tests.fakes import simulated_fleet
+from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
+from tests.unit.control.rollouts.site import ONE_BY_ONE, sim
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night
+
+__all__ = ["night", "sim"]
+
+
+def test_it_goes_last_and_is_patched_after_its_backup(sim: SimulatedFleet) -> None:
+    sim.report("test", lock="backup")
+    key = sim.start(rings=ONE_BY_ONE)
+    sim.run(2 * HOUR)
+    assert (sim.get(key).state, sim.get(key).counts) == ("running", {"succeeded": 5, "pending": 1})
+    assert "test waits: Locked (backup)" in sim.get(key).reason
+    sim.report("test", lock="")
+    sim.run(600)
+    assert (sim.get(key).outcome, sim.begun()[-1]) == ("ok", "test")
+
+
+def test_later_rings_do_not_wait_for_it_and_approvals_stay(sim: SimulatedFleet) -> None:
+    sim.report("test", lock="backup")
+    key = sim.start(rings=[{"percent": 30}], approvers=1)
+    sim.database.write_now(lambda tx: rollout_action.approve(tx, PERSON, key, sim.get(key).plan_hash, sim.now))
+    sim.run(HOUR)
+    assert (len(sim.begun()), sim.targets(key)["test"].ring) == (5, 1)
+    sim.report("test", lock="")
+    sim.act(key, "pause")
+    sim.act(key, "resume")
+    sim.run(600)
+    assert sim.get(key).outcome == "ok"
+
+
+def test_nothing_passes_a_canary_that_is_locked(sim: SimulatedFleet) -> None:
+    sim.report("test", lock="backup")
+    key = sim.start(rings=[{"tags": ["canary"]}])
+    sim.run(HOUR)
+    assert (sim.get(key).state, sim.begun()) == ("running", [])
+
+
+@pytest.mark.parametrize(("lock", "seconds"), [("backup", 13 * HOUR), ("snapshot", HOUR)])
+def test_a_lock_that_stays_is_missed_with_advice(sim: SimulatedFleet, lock: str, seconds: int) -> None:
+    sim.report("db", lock=lock)
+    key = sim.start()
+    sim.run(seconds)
+    assert (sim.get(key).state, sim.get(key).counts) == ("completed", {"succeeded": 5, "missed": 1})
+    assert "pct unlock" in sim.targets(key)["db"].reason
+
+
+@pytest.mark.parametrize("busy", ["it is locked (backup)", "the task vzdump is running"])
+def test_a_lock_that_only_the_agent_sees_is_tried_again(
+    sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, busy: str
+) -> None:
+    usual, reason = simulated_fleet._patch_result, f"The container 100 is still busy after 300 s: {busy}."
+
+    def result(job: Job) -> ResultMetadata:
+        return replace(usual(job), reason=reason if job.machine.outcome == "blocked" else "")
+
+    def unlock(_tx: Tx) -> None:
+        sim.machines["test"].outcome = "ok"
+
+    monkeypatch.setattr(simulated_fleet, "_patch_result", result)
+    sim.machines["test"].outcome = "blocked"
+    sim.later(HOUR, unlock)
+    key = sim.start(rings=ONE_BY_ONE)
+    sim.run()
+    assert sim.get(key).outcome == "ok"
+    assert sim.begun()[:7] == ["test", "web1", "web2", "db", "mail", "wiki", "test"]
+    assert sim.begun().count("test") <= HOUR / rollout_lock.RETRY.total_seconds()
+
+
+def test_a_host_is_not_rebooted_during_a_backup(sim: SimulatedFleet) -> None:
+    sim.report("db", lock="backup")
+    key = sim.start(select={"agents": ["pve1"]}, reboot="always")
+    sim.run(HOUR)
+    assert sim.begun("reboot") == []
+    assert "waits for the backup of db" in sim.targets(key)["pve1"].reason
+
+
+def test_the_next_window_takes_it(night: ScheduledFleet) -> None:
+    night.report("web1", lock="backup")
+    key = night.start(window="night", select={"tags": ["web"]})
+    night.run(4 * HOUR)
+    assert (night.get(key).state, night.begun()) == ("waiting", ["web2"])
+    night.later(21 * HOUR + 300, lambda tx: night.report("web1", tx, lock=""))
+    night.run(DAY)
+    assert (night.get(key).outcome, night.begun()) == ("ok", ["web2", "web1"])
+
+
+def test_the_others_of_a_schedule_do_not_lose_their_next_window(night: ScheduledFleet) -> None:
+    night.report("web1", lock="backup")
+    night.add()
+    night.run(4 * HOUR)
+    night.report("web1", lock="")
+    night.run(DAY)
+    assert sorted(night.begun()) == ["web1", "web2", "web2"]
+    assert "halted" not in night.events()

@@ -1,0 +1,95 @@
+"""Plans."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.rollout import RolloutPlan
+from tests.fakes.simulated_fleet import SimulatedFleet, request
+from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cost import cost_of
+from tests.unit.control.rollouts.site import sim
+
+__all__ = ["sim"]
+
+
+def plan(sim: SimulatedFleet, **fields: Any) -> RolloutPlan:
+    return sim.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(**fields), sim.now))
+
+
+def test_rings_and_the_estimated_end(sim: SimulatedFleet) -> None:
+    found = plan(sim, rings=[{"names": ["TE*"], "bake_seconds": 300}, {"percent": 50}, {"tags": ["none"]}])
+    assert [(ring.name, len(ring.targets)) for ring in found.rings] == [("TE*", 1), ("50%", 2), ("rest", 3)]
+    assert found.estimated_end == stamp(sim.now + timedelta(seconds=600 + 300 + 2 * 600 + 600))
+    assert plan(sim, until=stamp(sim.now + timedelta(seconds=700))).estimated_end is None
+
+
+def test_packages_reboots_and_gaps(sim: SimulatedFleet) -> None:
+    sim.machines["db"].packages |= {"libc6": "2.0", "vim": "9.0"}
+    sim.report("db", body={"mp0": "/srv,mp=/srv"})
+    sim.start(policy={"mode": "dry-run"}, select={"names": ["db"]})
+    sim.run()
+    policy = {"mode": "apply", "exclude": ["vim"], "protect": "prefer-snapshot"}
+    db, mail = plan(sim, policy=policy, reboot="if-required").rings[0].targets[3:5]
+    assert ([item.name for item in db.packages], db.reboot, db.dry_run_at) == (
+        ["libc6", "openssl"],
+        "yes",
+        stamp(sim.jobs[0].end),
+    )
+    assert "bind mount" in db.protection_gap
+    assert (mail.packages, mail.reboot, mail.protection_gap) == (None, "unknown", "Its disks are unknown.")
+    assert [item.name for item in plan(sim, policy=policy | {"security_only": True}).packages()] == ["openssl"]
+
+
+def test_only_the_named_packages_are_planned(sim: SimulatedFleet) -> None:
+    sim.machines["db"].packages |= {"libc6:i386": "2.0", "libc6-dev": "2.0"}
+    sim.start(policy={"mode": "dry-run"}, select={"names": ["db"]})
+    sim.run()
+    for others in ([], [f"other{number}" for number in range(30)]):
+        found = plan(sim, policy={"mode": "apply", "only": ["libc6", *others]})
+        assert [item.name for item in found.packages()] == ["libc6:i386"]
+
+
+def test_the_hash_follows_the_content_only(sim: SimulatedFleet) -> None:
+    digest = plan(sim).hash
+    sim.run()
+    sim.report("db", node="pve3")
+    assert sim.get(sim.start(plan_hash=digest[:12], name="May")).plan_hash == digest
+    with pytest.raises(Conflict):
+        sim.start(plan_hash=digest, reboot="always")
+
+
+def test_mistakes_are_refused_with_advice(sim: SimulatedFleet) -> None:
+    for fields, advice in (
+        ({"all": False}, "all: true"),
+        ({"select": {"tags": ["none"]}}, "change the selection"),
+        ({"rings": [{"tags": ["canry"]}]}, "another canary"),
+        ({"rings": [{"percent": 50}, {"percent": 50}]}, "more than 50"),
+        ({"rings": [{}, {}]}, "give it a percentage"),
+        ({"rings": [{"accept": ["unknown"]}]}, "cannot count as success"),
+        ({"rings": [{"name": "\0"}]}, "NUL"),
+        ({"policy": {"mode": "dry-run"}, "reboot": "always"}, "mode apply"),
+        ({"until": "2001-01-01"}, "next 30 days"),
+    ):
+        with pytest.raises(ValidationFailed, match=advice):
+            sim.start(**fields)
+    assert sim.events() == []
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_plan_has_no_query_for_each_target_or_service(sim: SimulatedFleet) -> None:
+    sim.add_cluster("big", ["big1"], {f"app{number}": f"service-{number}" for number in range(80)})
+    wanted = request(policy={"mode": "apply", "protect": "prefer-snapshot"})
+    assert cost_of(sim.database, lambda tx: rollout.preview(tx, PERSON, wanted, sim.now)).queries < 80
+
+
+def test_members_of_many_services_are_found_in_other_clusters(sim: SimulatedFleet) -> None:
+    sim.add_cluster("near", ["near1"], {f"app{number}": f"service-{number}" for number in range(20)})
+    sim.add_cluster("far", ["far1"], {"twin": "prod;Service-1,Service-19"})
+    sim.report("twin", status="stopped")
+    targets = plan(sim, select={"clusters": ["near"]}).rings[0].targets
+    assert [target.name for target in targets if target.warning] == ["app1", "app19"]

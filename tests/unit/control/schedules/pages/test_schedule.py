@@ -1,0 +1,23 @@
+"""The pages of schedules, without a browser."""
+
+from fastapi.testclient import TestClient
+
+from tests.unit.control.console_fixtures import submit
+
+MARKUP = 'a<img src=x>"'
+
+
+def test_text_stays_text_and_a_refusal_keeps_the_input(fleet: TestClient, console: TestClient) -> None:
+    assert "No schedules yet" in console.get("/console/schedules").text
+    blackouts = {"dates": [{"start": "2026-01-31", "reason": MARKUP}]}
+    fleet.post(
+        "/api/windows", json={"name": MARKUP, "cron": "0 3 * * *", "duration_seconds": 60, "blackouts": blackouts}
+    )
+    body = {"name": MARKUP, "window": MARKUP, "policy": {"mode": "apply"}, "select": {"tags": ["web", MARKUP]}}
+    page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
+    for text in (console.get(page).text, console.get("/console/schedules").text):
+        assert ("a&lt;img" in text, "a<img" in text) == (True, False)
+    assert "Force the run" in submit(console, page, f"{page}/run").text
+    refused = submit(console, page, f"{page}/pause", until="2020-01-01T00:00").text
+    assert ("has passed" in refused, 'value="2020-01-01T00:00"' in refused) == (True, True)
+    assert "write it as 2027-01" in console.get("/console/schedules?month=May").text

@@ -1,0 +1,75 @@
+"""Orders that agents hold: signed ahead, placed under the same ID, or reported afterwards."""
+
+import json
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.schedules import offline_schedule
+from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.scripts.signing import load_signer
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.offline_schedule import OfflineStart
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.schedules.site import HOUR, ScheduledFleet, night
+
+__all__ = ["night"]
+
+AGENT = HostAgent("pve1", TEAM, "pve1")
+START = OfflineStart(claim="c", started_at="2026-01-31T03:00:10Z")
+
+
+def issue(night: ScheduledFleet, folder: Path, agent: HostAgent = AGENT) -> list[dict[str, Any]]:
+    signed = night.database.write_now(lambda tx: offline_schedule.issue(tx, agent, load_signer(folder), night.now))
+    return json.loads(signed.document)["occurrences"]
+
+
+def test_held_orders_keep_their_ids_and_members_of_services_stay_in_the_rollout(
+    night: ScheduledFleet, tmp_path: Path
+) -> None:
+    night.add(offline=True, select={}, all=True)
+    held = issue(night, tmp_path)
+    assert [len(item["orders"]) for item in held] == [2] * 7
+    assert held[0]["orders"][0]["expires_at"] == "2026-01-31T04:50:00.000Z"
+    night.run()
+    assert sorted(night.begun()) == ["db1", "web1", "web2"]
+    assert {order["id"] for order in held[0]["orders"]} < {job.order.id for job in night.jobs}
+    assert [*night.targets(night.runs()[0].rollout_id)] == ["db1"]
+
+
+def test_a_pause_withdraws_them_and_what_runs_is_left_to_finish(night: ScheduledFleet, tmp_path: Path) -> None:
+    night.add(offline=True)
+    issue(night, tmp_path)
+    night.machines["web1"].seconds = 3 * HOUR
+    night.run()
+    version = night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    night.call(schedule.pause, "web", "")
+    assert version != night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    night.run(3 * HOUR)
+    assert (issue(night, tmp_path), night.told()[-2:]) == ([], ["overrun", "closed"])
+
+
+@pytest.mark.parametrize(("hours", "state"), [(2, "open"), (9, "offline")])
+def test_a_report_after_an_outage(night: ScheduledFleet, tmp_path: Path, hours: int, state: str) -> None:
+    night.add(offline=True)
+    key = issue(night, tmp_path)[0]["orders"][0]["id"]
+    night.now += timedelta(hours=hours)
+    with pytest.raises(NotFound):
+        night.database.write_now(lambda tx: offline_schedule.adopt(tx, replace(AGENT, id="x"), key, START, night.now))
+    for _ in range(2):
+        assert night.database.write_now(lambda tx: offline_schedule.adopt(tx, AGENT, key, START, night.now)).lease == 1
+    night.run(60)
+    assert (night.states(), night.told().count("ran_offline"), "web1" in night.begun()) == ([state], 1, False)
+
+
+def test_nodes_of_a_cluster_are_not_held_and_take_turns(night: ScheduledFleet, tmp_path: Path) -> None:
+    night.add_cluster("pair", ["left", "right"], {"app": ""})
+    night.add(offline=True, select={"kinds": ["host"]})
+    holders = [name for name in ("pve1", "left", "right") if issue(night, tmp_path, HostAgent(name, TEAM, name))]
+    night.run(2 * HOUR)
+    first, second = (job for job in night.jobs if job.machine.name != "pve1")
+    assert (first.end <= second.start, holders) == (True, ["pve1"])

@@ -1,0 +1,39 @@
+"""Ticks of several control planes."""
+
+import asyncio
+from datetime import datetime, timedelta
+
+from structlog.testing import capture_logs
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.schedules import tick as schedule_tick
+from nanny_ops.control.schedules.store import schedule_store as store
+from tests.unit.control.schedules.site import ScheduledFleet, night
+
+__all__ = ["night"]
+
+
+async def test_two_control_planes_open_each_window_once(night: ScheduledFleet, now: datetime) -> None:
+    night.add()
+    night.add(name="db", select={"tags": ["db"]})
+    other = Database(night.database.url)
+    other.start()
+    try:
+        with capture_logs() as logged:
+            for day in range(10):
+                night.now = now + timedelta(days=day, hours=1)
+                planes = (night.database, other)
+                await asyncio.gather(*(schedule_tick.advance_schedules(plane, lambda: night.now) for plane in planes))
+    finally:
+        other.close()
+    assert (night.told().count("opened"), night.events().count("created")) == (20, 2)
+    assert not [line for line in logged if line["log_level"] == "error"]
+
+
+async def test_a_damaged_schedule_does_not_hold_up_the_others(night: ScheduledFleet, now: datetime) -> None:
+    key = night.add(name="db", select={"tags": ["db"]})
+    night.add()
+    night.database.write_now(lambda tx: store.change(tx, store.get(tx, key), request={}))
+    with capture_logs() as logged:
+        await schedule_tick.advance_schedules(night.database, lambda: now + timedelta(hours=1))
+    assert (night.states(), [line["schedule"] for line in logged]) == (["open"], [key])

@@ -1,0 +1,82 @@
+"""The URL of a calendar is not stored in clear, also if an earlier release has done so."""
+
+import base64
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
+
+import pytest
+from sqlalchemy import select, update
+
+from nanny_ops.control.db.tables.schedule import window_calendars, windows
+from nanny_ops.control.schedules import tick as schedule_tick
+from nanny_ops.control.windows import calendar as window_calendar
+from nanny_ops.control.windows import calendar_url, store
+from nanny_ops.control.windows import window_service as window
+from nanny_ops.protocol.clock import micros
+from tests.unit.control.batch_site import PERSON
+from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
+from tests.unit.control.windows.test_ical_reader import calendar
+
+__all__ = ["night"]
+HOLIDAY = calendar("DTSTART;VALUE=DATE:20260201|DTEND;VALUE=DATE:20260201")
+
+
+class Protected(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        known = self.headers["Authorization"] == f"Basic {base64.b64encode(b'ops:hunter2').decode()}"
+        self.send_response(200 if known and self.path == "/private-path" else 401)
+        self.end_headers()
+        self.wfile.write(HOLIDAY.encode())
+
+
+@pytest.fixture
+def url() -> Iterator[str]:
+    with HTTPServer(("127.0.0.1", 0), Protected) as server:
+        threading.Thread(target=server.serve_forever, args=[0.02]).start()
+        yield f"http://ops:hunter2@127.0.0.1:{server.server_port}/private-path"
+        server.shutdown()
+
+
+async def save(night: ScheduledFleet, source: dict[str, str]) -> None:
+    request, found = await window_calendar.read_all(window_request(blackouts={"calendars": [source]}), [], night.now)
+    night.database.write_now(lambda tx: window.change(tx, PERSON, "night", request, night.now, found))
+
+
+async def refreshed(night: ScheduledFleet, **columns: Any) -> Any:
+    """Return the window after its calendar was changed in the database and read again."""
+    night.database.write_now(lambda tx: tx.connection.execute(update(window_calendars).values(refresh_at=0, **columns)))
+    await schedule_tick.refresh_calendars(night.database, lambda: night.now)
+    return night.call(window.page, 1, 0, "")[0][0]
+
+
+def has_secret(night: ScheduledFleet) -> bool:
+    tables = (windows, window_calendars)
+    rows = repr(night.database.read_now(lambda tx: [tx.connection.execute(select(table)).all() for table in tables]))
+    return "hunter2" in rows or "private-path" in rows
+
+
+async def test_a_url_is_encrypted_and_still_fetched(night: ScheduledFleet, url: str) -> None:
+    await save(night, {"url": url})
+    assert not has_secret(night)
+    assert (await refreshed(night)).warnings == []
+    assert night.database.read_now(lambda tx: calendar_url.unseal(tx, store.stale_calendar(tx, 2**62))) == url
+
+
+async def test_a_url_of_an_earlier_release_is_encrypted(night: ScheduledFleet, url: str) -> None:
+    await save(night, {"url": url})
+    assert (await refreshed(night, url=url, sealed="", note=None)).warnings == []
+    assert not has_secret(night)
+
+
+async def test_another_key_is_named(night: ScheduledFleet, url: str) -> None:
+    await save(night, {"url": url})
+    assert "another secret_key; give the URL again" in (await refreshed(night, sealed="00" * 40)).warnings[0]
+
+
+async def test_the_events_of_an_earlier_release_are_read_again(night: ScheduledFleet) -> None:
+    await save(night, {"content": HOLIDAY})
+    night.now = night.now.replace(hour=12)
+    midnight = micros(night.now.replace(month=2, day=1, hour=0))
+    assert (await refreshed(night, events=[[midnight, midnight, ""]], note=None)).next.start[:10] == "2026-02-02"
